@@ -107,15 +107,20 @@ impl SharedContext {
         }
     }
 
-    /// Returns the publisher of a mesh, creating the publisher on first use.
+    /// Returns the publisher of a mesh, creating the publisher on first use. That drops the publishers of deleted meshes, which
+    /// neither an actor nor a stream refers to.
     pub(crate) fn publisher(&self, mesh: &Arc<str>) -> Arc<MeshPublisher> {
         let mut publishers = self.publishers.lock().unwrap_or_else(PoisonError::into_inner);
+        if !publishers.contains_key(mesh) {
+            let state = self.store.snapshot();
+            let is_stored = |mesh: &str| state.get(&model::Key::global(model::registry::MESH, mesh)).is_some();
+            publishers.retain(|mesh, publisher| Arc::strong_count(publisher) > 1 || is_stored(mesh));
+        }
         let new = || Arc::new(MeshPublisher::new(Arc::clone(mesh), Arc::clone(&self.propagation_changed)));
         Arc::clone(publishers.entry(Arc::clone(mesh)).or_insert_with(new))
     }
 
-    /// Looks up a publisher without creating it. Use this method if the mesh may not exist: publishers are never dropped, so
-    /// creating one for an arbitrary name would leak memory.
+    /// Looks up a publisher without creating it. Use this method if the mesh may not exist.
     pub(crate) fn existing_publisher(&self, mesh: &str) -> Option<Arc<MeshPublisher>> {
         self.publishers.lock().unwrap_or_else(PoisonError::into_inner).get(mesh).cloned()
     }

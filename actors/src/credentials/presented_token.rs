@@ -32,6 +32,7 @@ pub(crate) struct PresentedToken {
 
 /// A hash that identifies a token without revealing the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(test, derive(Default))]
 pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 
 /// The cached result of the token's last successful verification.

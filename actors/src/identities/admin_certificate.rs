@@ -13,7 +13,7 @@ use tracing::warn;
 use xds::ContentHash;
 use xds::generators::admin::AdminCerts;
 
-use super::issuer::{CertificateIssuer, KEPT_SWEEP_LEN, lock};
+use super::issuer::{CertificateIssuer, lock};
 use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
 
@@ -75,8 +75,7 @@ impl CertificateIssuer {
         token: TokenHash,
         wanted: AdminCertificateRequest,
     ) -> Option<Arc<AdminCerts>> {
-        let kept =
-            lock(&self.admins).get(&wanted.hosts).filter(|(of, _)| *of == token).map(|(_, kept)| Arc::clone(kept));
+        let kept = lock(&self.admins).get(&wanted.hosts).filter(|(of, _)| *of == token).map(|(_, kept)| kept);
         if let Some(kept) = kept.filter(|kept| kept.ca == wanted.ca.certificate_pem.as_bytes()) {
             return Some(kept);
         }
@@ -88,11 +87,7 @@ impl CertificateIssuer {
         };
         match made.await {
             Ok(certificate) => {
-                let mut admins = lock(&self.admins);
-                if admins.len().is_multiple_of(KEPT_SWEEP_LEN) && !admins.contains_key(&hosts) {
-                    admins.retain(|_, (_, kept)| Arc::strong_count(kept) > 1);
-                }
-                admins.insert(hosts, (token, Arc::clone(&certificate)));
+                lock(&self.admins).insert(hosts, token, &certificate);
                 Some(certificate)
             }
             Err(error) => {

@@ -1,18 +1,19 @@
 //! Determines from the store which certificate a proxy needs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use controllers::identities::mesh_ca::{self, MeshCaError, has_provider};
+use controllers::identities::transitions::read_tls_terms;
 use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
 use identity::x509::{KeyAlgorithm, authority_key, validity};
 use jiff::SignedDuration;
 use model::kinds::mesh_identity::{self, IdentityRequirement, Provider, ProviderType};
-use model::kinds::mesh_tls::MeshTls;
 use model::kinds::mesh_trust::MeshTrust;
-use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
-use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
+use model::registry::{MESH_IDENTITY, MESH_TRUST};
 use model::spiffe::{SpiffeId, SpiffeIdError, SpiffeTemplateError};
+use model::transition::{IdentityTerms, Terms, Transition};
 use model::{Kri, Resource};
 use store::State;
 use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
@@ -42,6 +43,8 @@ pub(crate) struct CertificateRequest {
     /// The [`key_hash`] of each trusted CA other than `ca`. The list is filled only while some proxies may not trust `ca` yet.
     /// During that time, a proxy keeps a certificate that one of the listed CAs has signed.
     pub(crate) previous_issuers: Vec<ContentHash>,
+    /// Whether a proxy keeps the certificate of a deleted MeshIdentity, because some callers may not accept the new one yet.
+    pub(crate) keeps_deleted_identity: bool,
 }
 
 /// The identity that a proxy needs.
@@ -50,6 +53,11 @@ pub(crate) enum IdentityNeed {
     /// The proxy needs no identity, because no MeshIdentity with a provider selects it, and its mesh allows that. An older view
     /// may still assign the proxy an identity: see [`has_identity`].
     Nothing,
+    /// mTLS is being turned off. The proxy keeps its identity for late peers, and cannot get a new one.
+    Leaving {
+        /// Whether its peers still use mTLS, so that it must not run without an identity.
+        is_required: bool,
+    },
     /// An identity from the proxy's SPIRE agent.
     Spire(WorkloadIdentity),
     Certificate(Box<CertificateRequest>),
@@ -73,11 +81,18 @@ impl IdentityNeed {
     pub(crate) fn determine(state: &State, id: &ProxyId, settings: &ActorSettings, grants: &Grants) -> Self {
         let zone = &*settings.zone;
         let Some(dataplane) = state.get(&id.dataplane()) else { return Self::Nothing };
-        let identities = state.in_mesh(MESH_IDENTITY, &id.mesh);
-        let identity = mesh_identity::best_match(identities, &dataplane.meta.labels);
+        let labels = &dataplane.meta.labels;
+        let transition = state.record(&Transition::record(&id.mesh, false));
+        let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, &id.mesh), labels);
         let Some(identity) = identity.filter(|identity| has_provider(identity)) else {
             let is_required = IdentityRequirement::read(&id.mesh, |key| state.get(key)).applies_to(dataplane);
-            return if is_required { Self::Unavailable(NO_IDENTITY.to_owned()) } else { Self::Nothing };
+            return match transition
+                .filter(|it| it.allows_mtls(labels) && IdentityRequirement::All.applies_to(dataplane))
+            {
+                _ if is_required => Self::Unavailable(NO_IDENTITY.to_owned()),
+                Some(transition) => Self::Leaving { is_required: transition.used.encrypted.contains(labels) },
+                None => Self::Nothing,
+            };
         };
         if !mesh_identity::has_condition(identity, "Ready") {
             return Self::Unavailable(format!("{} is not ready", identity.key));
@@ -88,17 +103,52 @@ impl IdentityNeed {
         if let Err(error) = grants.check_identity(state, settings, claimant) {
             return Self::Unavailable(error.to_string());
         }
+        let used = transition.map(|transition| transition.used);
+        let identity =
+            used.as_ref().and_then(|used| find_previous(state, identity, dataplane, used, zone)).unwrap_or(identity);
+        let keeps_deleted_identity = used.as_ref().is_some_and(|used| uses_deleted(state, dataplane, used, zone));
         let Some(provider) = mesh_ca::provider(identity).filter(|provider| provider.has_ca()) else {
             return match spire(identity, dataplane, zone) {
                 Ok(workload) => workload.map_or(Self::Nothing, Self::Spire),
                 Err(error) => Self::Unavailable(error.to_string()),
             };
         };
-        match build_request(state, identity, provider, dataplane, settings) {
-            Ok(request) => Self::Certificate(Box::new(request)),
+        match build_request(state, identity, provider, dataplane, choose_key(state, dataplane, used), settings) {
+            Ok(request) => Self::Certificate(Box::new(CertificateRequest { keeps_deleted_identity, ..request })),
             Err(error) => Self::Unavailable(error.to_string()),
         }
     }
+}
+
+/// The identity that a proxy keeps until its callers know the SPIFFE ID from the `best` one. An identity that no longer selects the
+/// proxy is never kept.
+fn find_previous<'a>(
+    state: &'a State,
+    best: &Resource,
+    dataplane: &'a Resource,
+    used: &Terms,
+    zone: &str,
+) -> Option<&'a Arc<Resource>> {
+    let labels = &dataplane.meta.labels;
+    let is_used = |identity: &Resource| {
+        let own = IdentityTerms::read(identity, zone);
+        own.is_some_and(|own| used.identities.iter().any(|it| it.issues_like(&own) && it.selects(labels)))
+    };
+    if is_used(best) {
+        return None;
+    }
+    let previous =
+        mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh).filter(|it| is_used(it)), labels)?;
+    let is_granted = mesh_identity::accepted_id(previous, dataplane, labels, zone).is_some();
+    (is_granted && mesh_identity::has_condition(previous, "Ready")).then_some(previous)
+}
+
+/// Whether the terms in use have an identity for the proxy that is gone.
+fn uses_deleted(state: &State, dataplane: &Resource, used: &Terms, zone: &str) -> bool {
+    let list_stored =
+        || state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh).filter_map(|it| IdentityTerms::read(it, zone));
+    let mut own = used.identities.iter().filter(|it| it.selects(&dataplane.meta.labels));
+    own.any(|own| !list_stored().any(|stored| stored.issues_like(own)))
 }
 
 /// Whether the view assigns an identity to the proxy, or requires one.
@@ -129,6 +179,7 @@ fn build_request(
     identity: &Resource,
     provider: &Provider,
     dataplane: &Resource,
+    leaf_key: KeyAlgorithm,
     settings: &ActorSettings,
 ) -> Result<CertificateRequest, IdentityError> {
     let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone)?;
@@ -138,7 +189,6 @@ fn build_request(
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
     let kri = Kri::from_resource(identity);
     let ca_hash = ContentHash::from_content(pair.to_bundle().as_bytes());
-    let leaf_key = leaf_key(state, dataplane);
     let need = [&*kri.to_string(), spiffe_id.as_str(), &validity.as_secs().to_string(), &format!("{leaf_key:?}")]
         .iter()
         .fold(ca_hash, |hash, part| hash.mix(ContentHash::from_content(part.as_bytes())));
@@ -152,7 +202,17 @@ fn build_request(
         previous_issuers
             .extend(issuers.map(|(_, key)| ContentHash::from_content(&key)).filter(|issuer| *issuer != own));
     }
-    Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, ca: pair, ca_hash, previous_issuers })
+    Ok(CertificateRequest {
+        need,
+        kri,
+        spiffe_id,
+        leaf_key,
+        validity,
+        ca: pair,
+        ca_hash,
+        previous_issuers,
+        keeps_deleted_identity: false,
+    })
 }
 
 /// The hash of the public key of a CA.
@@ -162,26 +222,15 @@ pub(super) fn key_hash(ca: &CertificatePair) -> ContentHash {
 
 /// The key type of a workload's certificate: P-256, unless the TLS ciphers in MeshTLS policies only work with RSA. RSA keys are
 /// slow to generate, so a namespace's MeshTLS policy can force RSA keys only on the proxies in that namespace.
-fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
-    let counts = |policy: &Resource| {
-        let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");
-        let is_own = [ZONE, NAMESPACE].iter().all(|label| policy.label(label) == dataplane.label(label));
-        (is_of_operator || is_own) && policy.label(EFFECT) != Some("shadow")
-    };
-    let policies = state.in_mesh(MESH_TLS, &dataplane.key.mesh).filter(|policy| counts(policy));
-    let rules = policies.filter_map(|policy| policy.spec::<MeshTls>()).flat_map(|policy| &policy.rules);
-    let lists: Vec<_> =
-        rules.filter_map(|rule| rule.default.tls_ciphers.as_ref().filter(|it| !it.is_empty())).collect();
-    let Some(first) = lists.first() else { return KeyAlgorithm::P256 };
-    let allows_ecdsa = first.iter().any(|cipher| !cipher.needs_rsa() && lists.iter().all(|list| list.contains(cipher)));
-    let allows_rsa = lists.iter().all(|list| list.iter().any(|cipher| cipher.needs_rsa()));
-    if allows_rsa && !allows_ecdsa { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
+fn choose_key(state: &State, dataplane: &Resource, used: Option<Terms>) -> KeyAlgorithm {
+    let tls = used.map_or_else(|| read_tls_terms(state, &dataplane.key.mesh, |_| true), |used| used.tls);
+    if tls.needs_rsa(&dataplane.meta.labels) { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::registry::DATAPLANE;
-    use model::registry::{MESH, MESH_TRUST};
+    use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE};
+    use model::registry::{DATAPLANE, MESH, MESH_TLS};
     use model::{Key, Kind, Labels, Timestamp};
     use serde_json::{Value, json};
     use store::Txn;
@@ -266,7 +315,7 @@ mod tests {
             for (name, list) in ["a", "b"].into_iter().zip(&lists) {
                 put(&mut state, MESH_TLS, name, json!({"rules": [{"default": {"tlsCiphers": list}}]}), None);
             }
-            assert_eq!(leaf_key(&state, state.list_kind(DATAPLANE).next().unwrap()), expected, "{lists:?}");
+            assert_eq!(choose_key(&state, state.list_kind(DATAPLANE).next().unwrap(), None), expected, "{lists:?}");
         }
     }
 
@@ -286,7 +335,7 @@ mod tests {
             let stored = labels.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
             let txn = Txn::new().put(Key::new(MESH_TLS, "default", "tls"), stored, spec.clone());
             state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
-            assert_eq!(leaf_key(&state, &web), expected, "{labels:?}");
+            assert_eq!(choose_key(&state, &web, None), expected, "{labels:?}");
         }
     }
 

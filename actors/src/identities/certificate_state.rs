@@ -16,7 +16,7 @@ pub(crate) enum CertificateAction {
     /// Nothing: the proxy has the right certificate, or needs none.
     Ready,
     Issue(Box<CertificateRequest>),
-    /// Wait: a certificate is being issued, or cannot be issued now.
+    /// Wait: a certificate is being issued, or none can be issued now.
     Waiting,
 }
 
@@ -32,6 +32,8 @@ pub(crate) struct CertificateState {
     obstacle: Option<String>,
     /// Whether the proxy has the identity that it needs, or needs none.
     complete: bool,
+    /// Whether mTLS is being turned off.
+    is_leaving: bool,
     issuing: bool,
     /// Whether the last attempt to issue a certificate failed.
     has_failed: bool,
@@ -47,7 +49,7 @@ impl CertificateState {
 
     /// The current identity.
     pub(crate) fn workload(&self) -> Option<&Arc<WorkloadIdentity>> {
-        let kept = self.kept.as_ref().filter(|_| self.obstacle.is_some());
+        let kept = self.kept.as_ref().filter(|_| self.obstacle.is_some() || self.is_leaving);
         self.current.as_ref().map(|issued| &issued.workload).or(self.spire.as_ref()).or(kept)
     }
 
@@ -77,6 +79,11 @@ impl CertificateState {
         self.may_generate()
     }
 
+    /// Takes over a certificate from an earlier stream of the proxy, unless it has one.
+    pub(crate) fn resume(&mut self, earlier: Option<Arc<IssuedCertificate>>) {
+        self.current = self.current.take().or(earlier);
+    }
+
     fn keep(&mut self, mesh_identity: Kri) {
         let kept = WorkloadIdentity { mesh_identity, spiffe_id: String::new(), source: IdentitySource::Named };
         self.kept = Some(Arc::new(kept));
@@ -103,11 +110,19 @@ impl CertificateState {
     pub(crate) fn step(&mut self, need: IdentityNeed, now: Timestamp) -> CertificateAction {
         self.spire.take_if(|spire| match &need {
             IdentityNeed::Spire(needed) => **spire != *needed,
-            IdentityNeed::Unavailable(_) => false,
+            IdentityNeed::Unavailable(_) | IdentityNeed::Leaving { .. } => false,
             IdentityNeed::Nothing | IdentityNeed::Certificate(_) => true,
         });
         self.obstacle = None;
+        self.is_leaving = matches!(need, IdentityNeed::Leaving { .. });
         match need {
+            IdentityNeed::Leaving { is_required } => {
+                self.forget_expired(now);
+                self.complete = !is_required || self.workload().is_some();
+                self.obstacle =
+                    (!self.complete).then(|| "mTLS is being turned off, and its peers still use it".to_owned());
+                CertificateAction::Waiting
+            }
             IdentityNeed::Spire(workload) => {
                 (self.current, self.kept) = (None, None);
                 self.spire.get_or_insert_with(|| Arc::new(workload));

@@ -13,6 +13,7 @@ use tracing::{info, warn};
 use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, WorkloadIdentity};
 
+use super::certificate_cache::CertificateCache;
 use super::certificate_request::{CertificateRequest, key_hash};
 use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
@@ -20,13 +21,6 @@ use crate::settings::ActorSettings;
 
 /// Maximum number of cached CAs. Normally there is one CA per MeshIdentity.
 const CACHED_CAS_MAX: usize = 64;
-
-/// Whenever the number of cached certificates reaches a multiple of this value, the certificates of disconnected proxies are
-/// evicted.
-pub(super) const KEPT_SWEEP_LEN: usize = 20_000;
-
-/// The hash of the token for which a certificate was issued, and the certificate.
-type WithToken<T> = (TokenHash, Arc<T>);
 
 /// A workload certificate.
 #[derive(Debug)]
@@ -53,7 +47,9 @@ impl IssuedCertificate {
     pub(crate) fn satisfies(&self, wanted: &CertificateRequest, now: Timestamp) -> bool {
         let is_safer =
             wanted.previous_issuers.contains(&self.issuer) && self.workload.spiffe_id == wanted.spiffe_id.as_str();
-        (self.need == wanted.need || is_safer) && (self.signed_at.0 - CLOCK_JUMP_MIN..self.renew_at).contains(&now)
+        let is_expected = wanted.keeps_deleted_identity && self.workload.mesh_identity != wanted.kri;
+        (self.need == wanted.need || is_safer || is_expected)
+            && (self.signed_at.0 - CLOCK_JUMP_MIN..self.renew_at).contains(&now)
     }
 
     /// The time that the system clock would show if it had not jumped since the certificate was signed.
@@ -84,9 +80,9 @@ pub(crate) struct CertificateIssuer {
     /// Limits concurrent signing to the number of cores.
     permits: Semaphore,
     cached_cas: Mutex<BTreeMap<ContentHash, Arc<LoadedCa>>>,
-    kept: Mutex<BTreeMap<ProxyId, WithToken<IssuedCertificate>>>,
+    kept: Mutex<CertificateCache<ProxyId, IssuedCertificate>>,
     /// The cached admin certificates, by their hosts.
-    pub(super) admins: Mutex<BTreeMap<[String; 2], WithToken<AdminCerts>>>,
+    pub(super) admins: Mutex<CertificateCache<[String; 2], AdminCerts>>,
     failures: Mutex<BTreeMap<ProxyId, Backoff>>,
     backoff_base: Duration,
     backoff_max: Duration,
@@ -117,7 +113,7 @@ impl CertificateIssuer {
         token: TokenHash,
         wanted: CertificateRequest,
     ) -> Option<Arc<IssuedCertificate>> {
-        let previous = lock(&self.kept).get(id).cloned();
+        let previous = lock(&self.kept).get(id);
         if let Some((previous_token, previous)) = &previous
             && *previous_token == token
             && previous.satisfies(&wanted, clock::now())
@@ -129,7 +125,7 @@ impl CertificateIssuer {
                 self.succeeded(id);
                 info!(proxy = %id, spiffe_id = issued.workload.spiffe_id, expires_at = %issued.expires_at, "identity issued");
                 metrics::counter!("xds_identities_issued_total").increment(1);
-                self.keep(id, token, &issued);
+                lock(&self.kept).insert(id.clone(), token, &issued);
                 Some(issued)
             }
             Err(error) => {
@@ -181,13 +177,10 @@ impl CertificateIssuer {
         Ok(loaded)
     }
 
-    fn keep(&self, id: &ProxyId, token: TokenHash, issued: &Arc<IssuedCertificate>) {
-        let mut kept = lock(&self.kept);
-        if kept.len().is_multiple_of(KEPT_SWEEP_LEN) && !kept.contains_key(id) {
-            let now = clock::now();
-            kept.retain(|_, (_, issued)| issued.renew_at > now && Arc::strong_count(issued) > 1);
-        }
-        kept.insert(id.clone(), (token, Arc::clone(issued)));
+    /// The last certificate of a proxy with this token, unless it has expired.
+    pub(crate) fn find_valid(&self, id: &ProxyId, token: TokenHash) -> Option<Arc<IssuedCertificate>> {
+        let (issued_for, issued) = lock(&self.kept).get(id)?;
+        (issued_for == token && issued.expires_at > clock::now()).then_some(issued)
     }
 
     fn succeeded(&self, id: &ProxyId) {

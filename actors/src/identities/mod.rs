@@ -1,6 +1,7 @@
 //! Certificates of proxies: which one each proxy needs, and how they are issued.
 
 mod admin_certificate;
+mod certificate_cache;
 mod certificate_request;
 mod certificate_state;
 mod issuer;

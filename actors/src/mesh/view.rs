@@ -6,6 +6,7 @@ use controllers::identities::mesh_ca;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::kinds::references::authority_secrets;
 use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, MESH_TRUST, SECRET};
+use model::transition::Transition;
 use model::{Change, Key, Kind, Resource};
 use store::ChangeBatch;
 use xds::view::{Mode, ViewSettings};
@@ -39,7 +40,7 @@ pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {
 /// Whether a batch can change which certificates proxies need. Changes of Dataplanes are not considered here.
 pub(crate) fn decides_identities(batch: &ChangeBatch) -> bool {
     const KINDS: [Kind; 6] = [MESH, MESH_IDENTITY, MESH_TRUST, MESH_TLS, SECRET, GLOBAL_SECRET];
-    batch.changes.iter().any(|change| KINDS.contains(&change.key.kind))
+    batch.changes.iter().any(|it| KINDS.contains(&it.key.kind) || Transition::find_mesh(&it.key, false).is_some())
 }
 
 /// Whether only the status of a Dataplane has changed. The NACK diagnosis must not consider such a change as a possible cause.

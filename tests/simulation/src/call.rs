@@ -63,6 +63,8 @@ pub enum SimulatedCallError {
     Refused(SocketAddr),
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
+    #[error("a TCP inbound passes the HTTP/2 of the caller's proxy to an application with HTTP/1.1")]
+    OtherProtocol,
     #[error("the timeout of the route has passed")]
     Timeout,
 }
@@ -128,11 +130,15 @@ fn forward(
     if let Some((of_caller, of_server)) = tls.zip(chain.tls.as_ref()) {
         values.push(("DOWNSTREAM_PEER_URI_SAN", shake_hands((sidecar, of_caller), (&inbound, of_server))?));
     }
+    let inbound_filter = inbound.find_last_filter(chain).ok_or(refused)?;
+    if filter.is_http && !inbound_filter.is_http {
+        return Err(SimulatedCallError::OtherProtocol);
+    }
     let timeout = route.timeout.unwrap_or(Duration::MAX);
     if timeout.min(call.patience) < call.latency {
         values.extend(describe_cancel("http2.remote_reset", timeout.min(call.patience)));
     }
-    log_call(server, inbound.find_last_filter(chain).ok_or(refused)?, call, values, true);
+    log_call(server, inbound_filter, call, values, true);
     Ok(Reached { server: Arc::clone(&server.id.name), has_timed_out: timeout < call.latency.min(call.patience) })
 }
 
@@ -143,6 +149,7 @@ fn shake_hands(
 ) -> Result<String, HandshakeError> {
     let (caller_certificate, caller_trust) = caller.find_secrets(of_caller)?;
     let (server_certificate, server_trust) = server.find_secrets(of_server)?;
+    of_caller.negotiate(of_server, server_certificate)?;
     of_caller.verify(caller_trust, server_certificate)?;
     of_server.verify(server_trust, caller_certificate)?;
     Ok(caller_certificate.spiffe_id.clone())
@@ -205,6 +212,7 @@ fn describe_error(error: SimulatedCallError) -> LogValues {
         SimulatedCallError::Handshake(_) => {
             ("503", "UF", "upstream_reset_before_response_started{TLS_error:SSL_routines}")
         }
+        SimulatedCallError::OtherProtocol => ("502", "UPE", "upstream_reset_before_response_started{protocol_error}"),
         SimulatedCallError::Timeout => ("504", "UT", "response_timeout"),
     };
     to_values([

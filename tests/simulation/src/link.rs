@@ -54,6 +54,13 @@ impl Link {
         self.is_cut.send_replace(false);
     }
 
+    /// Ends the stream, so that a new one opens.
+    pub(crate) async fn interrupt(&self) {
+        let was_cut = self.is_cut.send_replace(true);
+        sleep(Duration::from_millis(1)).await;
+        self.is_cut.send_replace(was_cut);
+    }
+
     pub(crate) async fn wait_until_cut(&self, is_cut: bool) {
         drop(self.is_cut.subscribe().wait_for(|it| *it == is_cut).await);
     }

@@ -1,7 +1,8 @@
 //! The part of `kuma-dp` that talks to the control plane: the xDS stream with its reports, and the notice before a stop.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
+use std::future::ready;
+use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use bytes::{Bytes, BytesMut};
 use call_stats::{CallReport, PENDING_INTERVAL_S, ReportEnvelope, ReportRequest};
 use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use futures::channel::mpsc::{UnboundedSender, unbounded};
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use http::{HeaderMap, header};
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
@@ -46,7 +47,7 @@ pub(crate) struct Agent {
     pub(crate) sidecar: RefCell<Sidecar>,
     pub(crate) log: RefCell<CallLog>,
     /// The Dataplane that it registers, in JSON.
-    pub(crate) dataplane: String,
+    pub(crate) dataplane: RefCell<serde_json::Value>,
     pub(crate) token: String,
     pub(crate) control_plane: ControlPlane,
     /// Cancelled to end the stream in order.
@@ -92,7 +93,7 @@ impl Agent {
         let flags = flags.map(|flag| Value { kind: Some(Kind::StringValue(flag.to_owned())) }).into();
         let mut metadata = string_struct([
             ("dataplane.proxyType", "dataplane"),
-            ("dataplane.resource", &*self.dataplane),
+            ("dataplane.resource", &*self.dataplane.borrow().to_string()),
             ("dataplane.admin.port", "9901"),
             ("dataplane.readinessReporter.port", "9902"),
             ("workdir", "/tmp"),
@@ -113,7 +114,11 @@ impl Agent {
             send(&sender, &DeltaDiscoveryRequest { node: node.take(), ..request.into() });
         }
         self.link.pass().await;
-        let request_body = StreamBody::new(request_body.map(|bytes| Ok::<_, Infallible>(Frame::data(bytes))));
+        // A stream that ends without an exit is reset, as on a link that is cut.
+        let exit = self.exit.clone();
+        let reset = stream::iter([ErrorKind::ConnectionReset]).filter(move |_| ready(!exit.is_cancelled()));
+        let frames = request_body.map(|bytes| Ok(Frame::data(bytes))).chain(reset.map(|it| Err(io::Error::from(it))));
+        let request_body = StreamBody::new(frames);
         let mut request = http::Request::post(DELTA).body(request_body)?;
         *request.headers_mut() = self.build_headers()?;
         let response = self.control_plane.ads().oneshot(request).await?;

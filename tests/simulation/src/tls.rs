@@ -6,14 +6,18 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
+use model::kinds::mesh_tls::TlsCipher;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::public_key::PublicKey;
 use xds::envoy::core::data_source::Specifier;
 use xds::envoy::core::transport_socket::ConfigType;
 use xds::envoy::core::{DataSource, TransportSocket};
 use xds::envoy::matcher::string_matcher::MatchPattern;
 use xds::envoy::tls::common_tls_context::ValidationContextType;
+use xds::envoy::tls::tls_parameters::TlsProtocol;
 use xds::envoy::tls::{
-    CertificateValidationContext, DownstreamTlsContext, SpiffeCertValidatorConfig, TlsCertificate, UpstreamTlsContext,
+    CertificateValidationContext, DownstreamTlsContext, SpiffeCertValidatorConfig, TlsCertificate, TlsParameters,
+    UpstreamTlsContext,
 };
 use xds::envoy::unpack;
 
@@ -30,6 +34,8 @@ pub enum HandshakeError {
     UnknownCa,
     #[error("the SPIFFE ID is not accepted")]
     OtherIdentity,
+    #[error("the two ends have no version or cipher in common that suits the key of the server")]
+    NothingInCommon,
 }
 
 /// A TLS context of the mesh: the names of its secrets, and the peers that it accepts.
@@ -38,6 +44,7 @@ pub(crate) struct TlsContext {
     pub(crate) certificate: Arc<str>,
     pub(crate) trust: Arc<str>,
     accepted: Vec<MatchPattern>,
+    parameters: TlsParameters,
 }
 
 impl TlsContext {
@@ -53,7 +60,26 @@ impl TlsContext {
             certificate: common.tls_certificate_sds_secret_configs.first()?.name.as_str().into(),
             trust: combined.validation_context_sds_secret_config?.name.into(),
             accepted: list_accepted(&combined.default_validation_context.unwrap_or_default()),
+            parameters: common.tls_params.unwrap_or_default(),
         })
+    }
+
+    /// Checks that a handshake of this client with a server finds a version, and for TLS 1.2 a cipher. Envoy's default is
+    /// TLS 1.2 to 1.3 for a server, only TLS 1.2 for a client, and ciphers for both kinds of keys.
+    pub(crate) fn negotiate(&self, server: &Self, certificate: &Certificate) -> Result<(), HandshakeError> {
+        let or = |version, default| if version == TlsProtocol::TlsAuto { default } else { version };
+        let ends = [(&self.parameters, TlsProtocol::TlSv12), (&server.parameters, TlsProtocol::TlSv13)];
+        let [client_min, server_min] = ends.map(|(it, _)| or(it.tls_minimum_protocol_version(), TlsProtocol::TlSv12));
+        let [client_max, server_max] = ends.map(|(it, default)| or(it.tls_maximum_protocol_version(), default));
+        let version = client_max.min(server_max);
+        let key = if certificate.has_rsa_key { "ECDHE-RSA-" } else { "ECDHE-ECDSA-" };
+        let mut ciphers = TlsCipher::TEXTS.iter().filter(|cipher| cipher.starts_with(key));
+        let allows = |end: &TlsParameters, cipher: &str| {
+            end.cipher_suites.is_empty() || end.cipher_suites.iter().any(|it| it == cipher)
+        };
+        let has_cipher =
+            version == TlsProtocol::TlSv13 || ciphers.any(|it| ends.iter().all(|(end, _)| allows(end, it)));
+        if version >= client_min.max(server_min) && has_cipher { Ok(()) } else { Err(HandshakeError::NothingInCommon) }
     }
 
     pub(crate) fn list_secrets(&self) -> [Arc<str>; 2] {
@@ -85,6 +111,7 @@ impl TlsContext {
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(crate) spiffe_id: String,
+    has_rsa_key: bool,
     /// In Unix seconds.
     validity: RangeInclusive<i64>,
     /// In DER, the leaf first.
@@ -101,7 +128,8 @@ impl Certificate {
         let mut ids = names.filter_map(|name| if let GeneralName::URI(id) = name { Some(*id) } else { None });
         let spiffe_id = ids.next().unwrap_or_default().to_owned();
         let validity = leaf.validity().not_before.timestamp()..=leaf.validity().not_after.timestamp();
-        Ok(Self { spiffe_id, validity, chain: chain.clone(), issuers: RefCell::default() })
+        let has_rsa_key = matches!(leaf.public_key().parsed(), Ok(PublicKey::RSA(_)));
+        Ok(Self { spiffe_id, has_rsa_key, validity, chain: chain.clone(), issuers: RefCell::default() })
     }
 
     /// Whether the signatures of the chain lead to this CA.

@@ -55,6 +55,8 @@ pub struct CallRecord {
 /// A standalone zone with the mesh `default`.
 pub struct Simulation {
     pub api: ApiClient,
+    /// The seed of this run, for the random choices of a scenario.
+    pub seed: u64,
     control_plane: ControlPlane,
     started_proxies: Cell<u32>,
     network: Rc<Network>,
@@ -87,7 +89,7 @@ impl Simulation {
             calls: RefCell::default(),
             errors: RefCell::default(),
         };
-        Ok(Self { api, control_plane: proxies, started_proxies: Cell::new(0), network: Rc::new(network) })
+        Ok(Self { api, seed, control_plane: proxies, started_proxies: Cell::new(0), network: Rc::new(network) })
     }
 
     /// Fails if the control plane has ended the stream of a proxy, or sent what Envoy would reject.
@@ -102,10 +104,19 @@ impl Simulation {
     pub async fn start_proxy(&self, name: &str, workload: SimulatedWorkload) -> Result<SimulatedProxy> {
         let labels = json!({model::labels::WORKLOAD: workload.name});
         self.api.apply(&[sandbox::resources::service(workload.name, workload.protocol, &labels)]).await?;
+        self.start_instance(name, workload, 8080).await
+    }
+
+    /// The same without writing a MeshService. The one that the control plane generates has this port.
+    ///
+    /// # Errors
+    /// When the control plane refuses the proxy.
+    pub async fn start_instance(&self, name: &str, workload: SimulatedWorkload, port: u16) -> Result<SimulatedProxy> {
+        let labels = json!({model::labels::WORKLOAD: workload.name});
         let number = self.started_proxies.replace(self.started_proxies.get() + 1);
         let address = IpAddr::from(Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + number));
         let inbound =
-            json!({"name": sandbox::INBOUND, "port": 8080, "servicePort": 8081, "protocol": workload.protocol});
+            json!({"name": sandbox::INBOUND, "port": port, "servicePort": 8081, "protocol": workload.protocol});
         let outbounds = (FIRST_OUTBOUND_PORT..).zip(workload.calls).map(
             |(port, service)| json!({"port": port, "backendRef": {"kind": "MeshService", "name": service, "port": 80}}),
         );
@@ -120,7 +131,7 @@ impl Simulation {
             link: self.network.create_link(),
             sidecar: RefCell::new(Sidecar::new()),
             log: RefCell::new(CallLog::new()),
-            dataplane: dataplane.to_string(),
+            dataplane: RefCell::new(dataplane),
             token,
             control_plane: self.control_plane.clone(),
             exit: Default::default(),
@@ -176,6 +187,12 @@ impl Network {
 impl SimulatedProxy {
     pub fn link(&self) -> &Link {
         &self.agent.link
+    }
+
+    /// Gives its inbound another protocol, and reconnects to register that. A link that is cut stays so.
+    pub async fn set_protocol(&self, protocol: &str) {
+        self.agent.dataplane.borrow_mut()["networking"]["inbound"][0]["protocol"] = json!(protocol);
+        self.agent.link.interrupt().await;
     }
 
     /// The CAs that it trusts now, in DER.

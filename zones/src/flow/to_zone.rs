@@ -10,7 +10,6 @@ use imbl::OrdSet;
 use model::defaults::security;
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::mesh_gateway::MeshGatewayStatus;
-use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, RolloutStrategy, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
@@ -123,7 +122,7 @@ impl ZonePeer {
             return false;
         }
         // Such a zone would keep applying the default permission to the proxies that an identity of a user selects.
-        if (security::includes(resource) || SelectedProxies::is_global_record(&resource.key))
+        if (security::includes(resource) || super::private::is_mesh_record(&resource.key))
             && !self.schema.knows_own_field(registry::MESH, "mode")
         {
             return false;

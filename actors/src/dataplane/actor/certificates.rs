@@ -100,6 +100,10 @@ impl DataplaneActor {
     /// Checks whether the proxy has the correct workload certificate, and requests a new certificate if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::determine(state, &self.slot.id, &self.shared.settings, &self.authorization.grants);
+        if let IdentityNeed::Leaving { .. } = need {
+            let earlier = self.shared.certificate_issuer.find_valid(&self.slot.id, self.authorization.token_hash);
+            self.certificates.identity.resume(earlier);
+        }
         let mut action = self.certificates.identity.step(need, clock::now());
         if let CertificateAction::Issue(wanted) = action {
             action = self.issue(wanted, ctx);

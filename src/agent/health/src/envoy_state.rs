@@ -15,6 +15,10 @@ use tokio::sync::{Semaphore, watch};
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// A main thread that works for this long without answering is in an endless loop, and the proxy is not ready.
 const BUSY_MAX: Duration = Duration::from_mins(10);
+/// How often a working Envoy is checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Envoy is frozen after so many times [`ANSWER_WAIT`] without a sign of life.
+const MISSES_MAX: u32 = 5;
 
 /// The status and text of `/ready`.
 pub(crate) type ReadyAnswer = (StatusCode, String);
@@ -40,6 +44,22 @@ impl EnvoyState {
 
     /// Envoy's answer; `None` if it is dead or hung.
     pub(crate) async fn ask(&self) -> Option<ReadyAnswer> {
+        self.shows_life().await.then(|| self.last.borrow().clone())?
+    }
+
+    /// Returns when Envoy has neither answered nor worked for several seconds. Without the `/proc` of Envoy, it never returns.
+    pub(crate) async fn wait_until_frozen(&self) {
+        let mut misses = 0;
+        while misses < MISSES_MAX {
+            if misses == 0 {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+            misses = if self.main_thread().is_none() || self.shows_life().await { 0 } else { misses + 1 };
+        }
+    }
+
+    /// Whether a request ends, or the main thread works meanwhile.
+    async fn shows_life(&self) -> bool {
         let mut answers = self.last.subscribe();
         let before = self.main_thread();
         if let Ok(permit) = Arc::clone(&self.request).try_acquire_owned() {
@@ -53,7 +73,7 @@ impl EnvoyState {
         }
         let has_answered = tokio::time::timeout(ANSWER_WAIT, answers.changed()).await.is_ok();
         let is_busy = || before.zip(self.main_thread()).is_some_and(|(before, now)| now.has_worked_since(before));
-        if has_answered || is_busy() { self.last.borrow().clone() } else { None }
+        has_answered || is_busy()
     }
 
     fn main_thread(&self) -> Option<ThreadActivity> {

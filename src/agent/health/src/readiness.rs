@@ -98,6 +98,14 @@ impl Readiness {
         }
     }
 
+    /// Returns when Envoy is frozen. It then reports nothing, so its instance would stay in service.
+    pub async fn wait_until_frozen(&self) {
+        match &self.envoy {
+            Some(envoy) => envoy.wait_until_frozen().await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// From now on the proxy is not ready any more.
     pub fn terminate(&self) {
         self.terminating.cancel();

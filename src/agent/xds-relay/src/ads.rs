@@ -19,9 +19,9 @@ use tonic::{Code, Status};
 use crate::address_table::AddressTableReader;
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder};
 use crate::calls::CallReporter;
+use crate::codec::AdsCall;
 use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::reloads::ListenerEdits;
-use crate::socket::AdsCall;
 use crate::spire::SpireRelay;
 use crate::upstream::{XdsConnection, XdsDialer};
 
@@ -141,6 +141,8 @@ impl AdsRelay {
         let (requests, receiver) = unbounded();
         let standby_key = connection.standby_key;
         let mut responses = connection.call(call.method.clone(), receiver);
+        let readiness = Arc::clone(&self.readiness);
+        let mut frozen = Box::pin(readiness.wait_until_frozen());
         let mut was_served = false;
         let status = loop {
             tokio::select! {
@@ -171,6 +173,7 @@ impl AdsRelay {
                     let response = if is_delta { self.spire.edit_response(response) } else { response };
                     call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
+                () = &mut frozen => break Status::unavailable("Envoy does not answer"),
                 report = self.reporter.next_report() => drop(requests.unbounded_send(report)),
                 () = Generation::current().role_changed(standby_key) => break Status::cancelled("the proxy reloads"),
                 () = sleep(FIRST_RESPONSE_TIMEOUT), if !was_served && self.fallback.is_some() => {

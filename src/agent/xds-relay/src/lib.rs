@@ -2,11 +2,11 @@
 //! control plane, can start without one, and gets a service only at its first use.
 //!
 //! ```text
-//! Envoy <-> socket <-> filtered_streams <-> ads <-> upstream <-> control plane
-//!                         on_demand        cache
+//! Envoy <-> socket <-> on_demand <-> ads <-> upstream <-> control plane
+//!                                   cache
 //! ```
 //!
-//! Messages are forwarded unchanged (except in `reloads.rs`, `spire.rs` and `filtered_streams.rs`), and each stream of Envoy is one
+//! Messages are forwarded unchanged (except in `reloads.rs`, `spire.rs`, `health_reports.rs` and `on_demand`), and each stream of Envoy is one
 //! stream to the control plane. A zone ingress can get its configuration from a [`LocalReplica`] instead. Start with `setup.rs`.
 //!
 //! | directory | what it contains |
@@ -20,7 +20,7 @@ mod ads;
 mod cache;
 mod calls;
 mod codec;
-mod filtered_streams;
+mod health_reports;
 mod messages;
 mod monitor;
 mod on_demand;

@@ -11,15 +11,15 @@ use futures::channel::mpsc::unbounded;
 use generation::Components;
 use health::readiness::Readiness;
 use serde_json::{Value, json};
+use server::socket_table::list_unix_queues;
 use tokio::sync::watch;
 
 use crate::address_table::AddressTableReader;
 use crate::ads::AdsRelay;
 use crate::cache::{ConfigCache, ConfigRecorder};
 use crate::calls::CallReporter;
-use crate::filtered_streams::filter_streams;
 use crate::messages::RELAY_CLUSTER;
-use crate::on_demand::{ServiceLoader, add_reentry_listener};
+use crate::on_demand::{ServiceLoader, add_reentry_listener, filter_streams};
 use crate::reloads::ListenerEdits;
 use crate::replica::LocalReplica;
 use crate::socket::RelaySocket;
@@ -68,11 +68,15 @@ impl XdsSource {
         Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer), spire), connection, on_demand: None })
     }
 
-    /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that.
+    /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that, and
+    /// the kernel shows the queues of held connections.
     pub fn load_on_demand(&mut self, bootstrap: &mut Value, loader: ServiceLoader, work_dir: &Path) {
         let mut layers = bootstrap["layeredRuntime"]["layers"].as_array().into_iter().flatten();
         if let LocalServer::Relay(socket, ..) = &self.server
             && layers.any(|layer| layer.get("rtdsLayer").is_some())
+            && list_unix_queues(&socket.reentry_path)
+                .inspect_err(|error| tracing::info!(%error, "loading all services, because the kernel lacks unix_diag"))
+                .is_ok()
         {
             add_reentry_listener(bootstrap, &socket.reentry_path);
             loader.read_used(work_dir);

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
+use futures::channel::oneshot;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
 use generation::Generation;
-use http::uri::PathAndQuery;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use machine::files;
@@ -24,8 +24,9 @@ use tonic::body::Body;
 use tonic::codec::EncodeBody;
 use tonic::{Status, Streaming};
 
-use crate::codec::BytesCodec;
-use crate::on_demand::{DELAY_SERVICE, HOLD_SERVICE, ServiceLoader};
+use crate::codec::{AdsCall, BytesCodec};
+use crate::health_reports::HealthRelay;
+use crate::on_demand::{DELAY_SERVICE, HOLD_SERVICE, ServiceLoader, confirm_headers};
 use crate::reloads::GATE_SERVICE;
 use crate::upstream::XdsConnection;
 
@@ -33,25 +34,10 @@ const PREFIX: &str = "kuma-xds-";
 const SUFFIX: &str = ".sock";
 const ADS: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/";
 const HDS: &str = "/envoy.service.health.v3.HealthDiscoveryService/";
-/// As in the control plane, which would otherwise count a hung Envoy as online forever.
+/// Finds a hung Envoy whose admin API `kuma-dp` cannot ask.
 const PING_INTERVAL: Duration = Duration::from_mins(5);
 /// After an error such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
-
-/// An ADS stream that Envoy has opened.
-pub(crate) struct AdsCall {
-    pub(crate) method: PathAndQuery,
-    pub(crate) requests: BoxStream<'static, Result<Bytes, Status>>,
-    /// Unbounded, because a control plane limits its unanswered responses.
-    pub(crate) responses: UnboundedSender<Result<Bytes, Status>>,
-}
-
-impl AdsCall {
-    /// Sends a response, or ends the stream. If Envoy is gone, its requests end too.
-    pub(crate) fn send(&self, response: Result<Bytes, Status>) {
-        drop(self.responses.unbounded_send(response));
-    }
-}
 
 /// The socket of this process. During a hot restart, two processes share the work directory.
 pub(crate) struct RelaySocket {
@@ -69,6 +55,8 @@ struct Routes {
     connection: watch::Receiver<Option<XdsConnection>>,
     loader: ServiceLoader,
     reentry_path: PathBuf,
+    /// See [`confirm_headers`].
+    header_waits: UnboundedSender<oneshot::Sender<()>>,
 }
 
 /// A new path for a socket. If this process crashes, the next one deletes it.
@@ -101,7 +89,12 @@ impl RelaySocket {
         loader: ServiceLoader,
     ) {
         let reentry_path = self.reentry_path.to_path_buf();
-        let routes = Arc::new(Routes { password: self.password.clone(), ads, connection, loader, reentry_path });
+        let (header_waits, waits) = unbounded();
+        let routes = Routes { password: self.password.clone(), ads, connection, loader, reentry_path, header_waits };
+        futures::join!(self.accept(Arc::new(routes)), confirm_headers(&self.reentry_path, waits));
+    }
+
+    async fn accept(&self, routes: Arc<Routes>) {
         loop {
             let log = |error: &std::io::Error| tracing::warn!(%error, "could not accept an xDS connection from Envoy");
             let Ok((stream, _)) = self.listener.accept().await.inspect_err(log) else {
@@ -131,8 +124,14 @@ impl Routes {
         &self,
         request: http::Request<Incoming>,
     ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
-        if request.uri().path().starts_with(GATE_SERVICE) || request.uri().path() == DELAY_SERVICE {
+        if request.uri().path().starts_with(GATE_SERVICE) {
             return Ok(futures::stream::pending().boxed());
+        }
+        // An empty response allows the connection.
+        if request.uri().path() == DELAY_SERVICE {
+            let (wait, confirmed) = oneshot::channel();
+            drop(self.header_waits.unbounded_send(wait));
+            return Ok(confirmed.map(|_| Ok(Bytes::new())).into_stream().boxed());
         }
         // The password must not be in a listener, and the workload can cause the same with a connection.
         if request.uri().path() == HOLD_SERVICE {
@@ -160,7 +159,10 @@ impl Routes {
                     |connection: &Option<XdsConnection>| connection.as_ref().is_some_and(|it| it.standby_key.is_none());
                 let requests = requests.take_until(Generation::current().retired());
                 let connection = self.connection.clone().wait_for(is_main).await.ok().and_then(|it| it.clone());
-                Ok(connection.ok_or_else(stopping)?.call(method, requests.scan((), |(), request| ready(request.ok()))))
+                let relay = HealthRelay::default();
+                let reports = relay.thin_reports(requests.scan((), |(), request| ready(request.ok())));
+                let specifiers = connection.ok_or_else(stopping)?.call(method, reports);
+                Ok(specifiers.map(move |specifier| specifier.map(|it| relay.shorten_interval(&it))).boxed())
             }
             _ => Err(Status::unimplemented("no such method")),
         }

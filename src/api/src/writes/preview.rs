@@ -163,6 +163,7 @@ fn report(
     let derived = changes.iter().filter(|it| {
         !it.key.kind.admin_only
             && !it.key.kind.read_only
+            && it.key.kind != model::registry::CONFIG
             && !written.contains(&NamedResource::from(&it.key))
             && it.before.iter().chain(&it.after).all(|version| permissions.may_read(version))
     });

@@ -8,6 +8,7 @@ use api::{ApiState, Settings};
 use controllers::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 use diagnostics::InspectorSettings;
 use model::registry;
+use model::transition::Transition;
 use policy::Shadow;
 use serde_json::{Value, json};
 use status::StatusService;
@@ -55,9 +56,16 @@ pub(crate) async fn reconcile(server: &Server) {
         let mut pass = Pass::new(state, index, all, clock::now());
         reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
         let txn = pass.finish(server.store.leadership().borrow().term).0;
-        if txn.ops.is_empty() {
-            return;
-        }
+        let record = Transition::record("default", false);
+        let waiting = server.store.snapshot().record(&record).filter(|it| it.find_step().is_some());
+        let txn = match (txn.ops.is_empty(), waiting) {
+            (false, _) => txn,
+            (true, None) => return,
+            (true, Some(waiting)) => {
+                let acknowledged = record.encode(&Transition { is_acknowledged: true, ..waiting }).unwrap();
+                txn.put(record.key(), model::Labels::new(), acknowledged)
+            }
+        };
         server.store.commit(txn).await.unwrap();
     }
 }

@@ -4,10 +4,12 @@
 pub mod ca_expiry;
 pub mod coverage;
 pub mod intermediate_age;
+pub(crate) mod lost_proxies;
 pub mod mesh_ca;
 pub mod rotation;
 pub mod rotation_request;
 pub mod signed_ca;
+pub mod transitions;
 pub mod zone_trust;
 
 use std::collections::{BTreeMap, BTreeSet};

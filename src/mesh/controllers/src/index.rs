@@ -9,14 +9,16 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
-use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
+use model::kinds::mesh_service::{MeshService, ProtocolChange, ServiceEndpoints};
 use model::kinds::references::is_reserved_for_tokens;
 use model::kri::display_name;
 use model::labels::{DELETION_GRACE_PERIOD_STARTED_AT, LISTENER_ZONE_INGRESS, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{
     DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_MULTI_ZONE_SERVICE,
-    MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
+    MESH_OPEN_TELEMETRY_BACKEND, MESH_ROLLOUT, MESH_SERVICE, MESH_SUSPENSION, MESH_TLS, MESH_TRUST, MESH_ZONE_ADDRESS,
+    SECRET, WORKLOAD, ZONE,
 };
+use model::transition::Transition;
 use model::{Change, Key, Labels, Resource};
 use policy::label_index::{LabelIndex, SelectorIndex, remove_from, replace_names};
 use store::State;
@@ -93,8 +95,14 @@ impl Index {
             self.workload(change, work_set);
         } else if kind == MESH_IDENTITY || kind == MESH_TRUST {
             work_set.identities.insert(Arc::clone(&key.mesh));
-            let services = self.meshes.get(&key.mesh).map(|own| own.services.select(&Labels::new()));
-            work_set.services.extend(services.into_iter().flatten());
+            work_set.services.extend(self.services(&key.mesh, &Labels::new()));
+        } else if let Some(mesh) = Transition::find_any_mesh(key) {
+            work_set.identities.insert(mesh.into());
+            work_set.services.extend(self.services(mesh, &Labels::new()));
+        } else if [MESH_TLS, MESH_SUSPENSION, MESH_ROLLOUT].contains(&kind) {
+            work_set.transitions.insert(Arc::clone(&key.mesh));
+        } else if kind == MESH {
+            work_set.transitions.insert(Arc::clone(&key.name));
         } else if kind == ZONE {
             work_set.identities.extend(state.list_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)));
         } else if kind == SECRET {
@@ -170,6 +178,7 @@ impl Index {
         let key = &change.key;
         let own = self.mesh(&key.mesh);
         if !has_same_labels(change) {
+            work_set.transitions.insert(Arc::clone(&key.mesh));
             if let Some(before) = &change.before {
                 own.dataplanes.remove(&key.name, &before.meta.labels);
             }
@@ -226,7 +235,7 @@ impl Index {
         let key = &change.key;
         work_set.services.insert(key.clone());
         self.mesh(&key.mesh).relist(change);
-        if !change.alters_content() {
+        if !change.alters_content() && change.after.as_deref().and_then(ProtocolChange::list).is_none() {
             return;
         }
         work_set.workloads.insert((Arc::clone(&key.mesh), key.name.to_string()));

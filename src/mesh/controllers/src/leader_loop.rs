@@ -12,8 +12,10 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{
     CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG,
     MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND,
-    MESH_SERVICE, MESH_SUSPENSION, MESH_TRACE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
+    MESH_ROLLOUT, MESH_SERVICE, MESH_SUSPENSION, MESH_TLS, MESH_TRACE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD,
+    ZONE,
 };
+use model::transition::Transition;
 use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, MonotonicClock, ReconnectPeriod, Revision, State, Store, Txn, Watch};
 use tokio::time::Instant;
@@ -39,8 +41,10 @@ const KINDS: &[Kind] = &[
     MESH_METRIC,
     MESH_MULTI_ZONE_SERVICE,
     MESH_OPEN_TELEMETRY_BACKEND,
+    MESH_ROLLOUT,
     MESH_SERVICE,
     MESH_SUSPENSION,
+    MESH_TLS,
     MESH_TRACE,
     MESH_TRUST,
     MESH_ZONE_ADDRESS,
@@ -127,7 +131,9 @@ impl IndexedState {
 
 /// Whether a change can affect the controllers.
 fn concerns(change: &Change) -> bool {
-    KINDS.contains(&change.key.kind) && !keeps_connection_state(change) || change.key == ReconnectPeriod::key()
+    KINDS.contains(&change.key.kind) && !keeps_connection_state(change)
+        || change.key == ReconnectPeriod::key()
+        || Transition::find_any_mesh(&change.key).is_some()
 }
 
 /// Whether an insight changed although the proxy neither connected nor disconnected.

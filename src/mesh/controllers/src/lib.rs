@@ -14,7 +14,7 @@
 //!
 //! - `services` generates MeshServices, assigns virtual addresses and hostnames, and computes the status of services.
 //! - `workloads` generates Workloads.
-//! - `identities` creates the CAs and MeshTrusts of MeshIdentities.
+//! - `identities` creates the CAs and MeshTrusts of MeshIdentities, and moves changes of mTLS through their steps.
 //! - `mesh_defaults` creates the default policies and the signing key of a new mesh, and lists what users have added.
 //! - `backend_conditions` sets the conditions about OpenTelemetry backends.
 //! - `stale_insights` and `revoked_tokens` delete the dataplanes that are long offline, or were registered with a revoked

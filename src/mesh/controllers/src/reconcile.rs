@@ -42,6 +42,7 @@ pub fn reconcile_all(
     identities::coverage::record_selectors(pass, settings.global);
     if settings.global {
         identities::zone_trust::reconcile(pass);
+        identities::transitions::reconcile(pass, settings);
         return;
     }
     let timers = &mut reconcile_state.timers;
@@ -54,6 +55,7 @@ pub fn reconcile_all(
     } else if pass.work_set().left {
         pass.wake_at(after(pass.now(), settings.dataplane_cleanup_age));
     }
+    identities::lost_proxies::reconcile(pass, timed);
     offline_instances::reconcile(pass, timed, settings, timers, &mut reconcile_state.offline_timers);
     if timed {
         collect_garbage(pass, settings, timers);
@@ -67,6 +69,7 @@ pub fn reconcile_all(
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
+    identities::transitions::reconcile(pass, settings);
     measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings, timers));
     measure("component_workload_generator", || workloads::reconcile(pass, settings));
     if !settings.kubernetes {

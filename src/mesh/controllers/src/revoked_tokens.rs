@@ -9,6 +9,7 @@ use model::kinds::dataplane::Registration;
 use model::registry::{DATAPLANE, MESH};
 use store::ResourceTimers;
 
+use super::identities::lost_proxies;
 use super::pass::Pass;
 use super::settings::ControllerSettings;
 use super::stale_insights::after;
@@ -25,16 +26,18 @@ pub(crate) fn deregister(pass: &mut Pass, settings: &ControllerSettings, timers:
                 pass.wake_at(due);
                 continue;
             }
-            for dataplane in registered_with(pass, &mesh, &secret_data(&list).unwrap_or_default()) {
+            let data = secret_data(&list).unwrap_or_default();
+            let revoked = BTreeSet::from_iter(revoked_ids(&data));
+            for dataplane in registered_with(pass, &mesh, &revoked) {
                 tracing::info!(%dataplane, "deleting a Dataplane that was registered with a revoked token");
                 pass.delete(&dataplane);
             }
+            lost_proxies::update(pass, &mesh, |lost| lost.0.retain(|_, it| !revoked.contains(it.token_id.as_bytes())));
         }
     }
 }
 
-fn registered_with(pass: &Pass, mesh: &str, list: &[u8]) -> Vec<Key> {
-    let revoked: BTreeSet<_> = revoked_ids(list).collect();
+fn registered_with(pass: &Pass, mesh: &str, revoked: &BTreeSet<&[u8]>) -> Vec<Key> {
     let is_revoked = |registration: &Registration| revoked.contains(registration.token_id.as_bytes());
     let dataplanes = pass.state().in_mesh(DATAPLANE, mesh);
     dataplanes

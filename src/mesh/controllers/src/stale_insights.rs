@@ -9,6 +9,7 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Spec, Timestamp};
 use store::ResourceTimers;
 
+use super::identities::lost_proxies;
 use super::pass::Pass;
 use super::selectors::{has_left, is_drained};
 use super::settings::ControllerSettings;
@@ -28,6 +29,7 @@ pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &
     let is_of_machine = |insight: &Resource| !settings.kubernetes || !model::crd::has_namespace(&insight.key.name);
     let insights = pass.state().list_kind(DATAPLANE_INSIGHT).filter(|it| is_of_machine(it) && has_left(it));
     let insights: Vec<_> = insights.cloned().collect();
+    let mut lost = Vec::new();
     for resource in insights {
         let left = timers.observe(&resource.key, resource.meta.modification_time, pass.now());
         let end = after(left, settings.dataplane_cleanup_age);
@@ -36,12 +38,13 @@ pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &
             let key = Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name);
             let is_kept = |it: &Resource| Presence::from_dataplane(it) == Presence::Serving || is_drained(it);
             if !pass.state().get(&key).is_some_and(|dataplane| is_kept(dataplane)) {
-                pass.delete(&key);
+                lost.push(key);
             }
         } else {
             pass.wake_at(end);
         }
     }
+    lost_proxies::replace_dataplanes(pass, &lost);
 }
 
 pub(crate) fn after(at: Timestamp, duration: Duration) -> Timestamp {

@@ -12,6 +12,7 @@ use model::registry::{
     DATAPLANE, HOSTNAME_GENERATOR, MESH, MESH_IDENTITY, MESH_METRIC, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE,
     MESH_TRUST, SECRET, WORKLOAD,
 };
+use model::transition::Transition;
 use model::{Key, Kind, Labels, Resource, Spec, Timestamp};
 use serde_json::{Value, json};
 use store::{Event, KindFilter, MemoryStore, State, Store, Txn};
@@ -347,10 +348,15 @@ async fn a_new_service_takes_mtls_while_a_further_identity_is_not_ready() {
         let spec = json!({"selector": {"dataplane": {}}, "provider": {"type": "Bundled", "bundled": bundled}});
         world.put(MESH_IDENTITY, "default", name, &[], spec);
     }
-    world.dataplane("web-1", "web", http_port(8080));
     let tls = |r: &Resource| r.status::<MeshServiceStatus>().is_some_and(|s| s.tls.status == Some(TlsStatus::Ready));
+    let record = Transition::record("default", false);
+    let read_step = || world.store.snapshot().record(&record).filter(|it| it.next.is_some());
+    let waiting = world.until(MESH_SERVICE, "plain", |_| read_step().is_some()).await;
+    assert!(!tls(&waiting), "its proxy may not have a certificate yet");
+    let acknowledged = record.encode(&Transition { is_acknowledged: true, ..read_step().unwrap() }).unwrap();
+    world.store.commit_at(&Txn::new().put(record.key(), Labels::new(), acknowledged), clock::now()).unwrap();
+    world.dataplane("web-1", "web", http_port(8080));
     world.until(MESH_SERVICE, "web", tls).await;
-    assert!(!tls(&*world.until(MESH_SERVICE, "plain", |_| true).await), "its proxy never had a certificate");
 }
 
 #[tokio::test]

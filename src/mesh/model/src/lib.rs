@@ -21,6 +21,7 @@
 //! | `registry` | the features that control planes of different releases tell each other |
 //! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
 //! | `templates` | the template languages that users write: Go's and Mustache |
+//! | `transition` | the steps of changes that both ends of a call must agree on |
 //! | `fault` | the reasons why an accepted resource is not in effect |
 //! | `yaml` | reads and writes YAML |
 
@@ -43,6 +44,7 @@ pub mod registry;
 pub mod resource;
 pub mod schema;
 mod templates;
+pub mod transition;
 pub mod violation;
 pub mod yaml;
 

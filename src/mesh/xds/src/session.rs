@@ -13,8 +13,8 @@
 //!   sent again, even if they have not changed.
 //! - More clusters can follow as soon as the proxy has read the last ones.
 //! - Many clusters or listeners are replaced in batches, each after the answer to the previous one. New ones do not wait for these.
-//! - Listeners wait for the answer to clusters, so that no listener refers to a cluster that is not ready. Health
-//!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
+//! - Listeners wait for the answer to clusters. Health checks and DNS can delay that answer for long, so
+//!   [`Session::stop_waiting`] lets those listeners go that name no new cluster: see [`new_clusters`].
 //! - Changed permissions wait only for clusters of which the proxy has no version yet.
 //! - A listener that may need a filter which the proxy rejects is sent as a trial first: see [`trials`].
 //! - If a listener takes over the address of another one, the same response first removes the other one.
@@ -28,6 +28,7 @@ mod endpoints;
 mod in_flight;
 mod known_versions;
 mod message;
+mod new_clusters;
 mod renewals;
 mod resent_filters;
 mod retention;
@@ -41,7 +42,6 @@ mod type_state;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use in_flight::NEW_CLUSTER_TIMEOUTS;
 pub use in_flight::WARMING_TIMEOUT;
 pub use message::{
     CloseReason, DeltaRequest, DeltaResponse, MESSAGE_LEN_MAX, Nonce, Rejection, RequestKind, RevisionRange,
@@ -85,8 +85,6 @@ pub struct Session {
     stale_endpoints: BTreeSet<Arc<str>>,
     /// By type, whether the next response does not wait for clusters.
     hurries: [bool; ResourceType::ALL.len()],
-    /// How often filters and routes have waited for clusters since the last ones were sent. Further new clusters cannot extend that wait.
-    part_timeouts: u8,
     retains_clusters: bool,
     revoked_grants: RevokedGrants,
     renewals: Renewals,
@@ -128,7 +126,6 @@ impl Session {
             last_nonce: 0,
             stale_endpoints: BTreeSet::new(),
             hurries: Default::default(),
-            part_timeouts: 0,
             retains_clusters: false,
             revoked_grants: RevokedGrants::default(),
             renewals: Renewals::default(),
@@ -262,9 +259,6 @@ impl Session {
     /// Whether resources wait for the answer to clusters that would be sent after [`Self::stop_waiting`].
     pub fn waits_for_clusters(&mut self) -> bool {
         let Some(offer) = self.offer.clone() else { return false };
-        if self.has_waiting_parts(&offer) {
-            return true;
-        }
         let clusters = self.type_state(Cluster);
         if !clusters.may_become_overdue() {
             return false;
@@ -272,9 +266,8 @@ impl Session {
         clusters.is_due(offer.resources(Cluster)) || LISTENER_TYPES.into_iter().any(|ty| self.can_send(ty, &offer))
     }
 
-    /// The proxy has needed another [`WARMING_TIMEOUT`] for its clusters. What waits for them can be sent now.
+    /// The proxy has needed another [`WARMING_TIMEOUT`] for its clusters. What does not depend on them can be sent now.
     pub fn stop_waiting(&mut self) {
-        self.part_timeouts += u8::from(self.offer.clone().is_some_and(|offer| self.has_waiting_parts(&offer)));
         for ty in LISTENER_TYPES {
             self.hurries[ty as usize] = self.offer.clone().is_some_and(|offer| self.can_send(ty, &offer));
         }
@@ -285,17 +278,6 @@ impl Session {
     pub fn retry_addresses(&mut self) {
         self.type_state(Listener).retry_addresses();
         self.settle();
-    }
-
-    fn has_waiting_parts(&mut self, offer: &Offer) -> bool {
-        [ExtensionConfig, Route].into_iter().any(|ty| self.waits_for_new_cluster(ty) && self.can_send(ty, offer))
-    }
-
-    /// Filters and routes change running listeners, so they wait longer for a new cluster than listeners and permissions do.
-    fn waits_for_new_cluster(&mut self, ty: ResourceType) -> bool {
-        matches!(ty, ExtensionConfig | Route)
-            && self.part_timeouts < NEW_CLUSTER_TIMEOUTS
-            && self.type_state(Cluster).in_flight().has_new_within(NEW_CLUSTER_TIMEOUTS)
     }
 
     fn can_send(&mut self, ty: ResourceType, offer: &Offer) -> bool {
@@ -385,7 +367,7 @@ impl Session {
         if self.would_overtake_permissions(ty, offer) {
             return None;
         }
-        if !waits && !is_too_large && !self.waits_for_new_cluster(ty) {
+        if !waits && !is_too_large && !self.would_overtake_cluster(ty, offer) {
             return Some(part);
         }
         (has_permissions && (!waits || self.type_state(Cluster).lacks_none(offer.resources(Cluster))))
@@ -441,9 +423,6 @@ impl Session {
         let nonce = Nonce(self.last_nonce);
         let mut sent = self.type_state(ty).send(offer.resources(ty), part, nonce, offer.revision);
         self.hurries[ty as usize] &= part == Part::Permissions && self.type_state(ty).has_upserts(offer.resources(ty));
-        if matches!(ty, ExtensionConfig | Route) && part != Part::Permissions {
-            self.part_timeouts = 0;
-        }
         if ty == Cluster {
             let mut names = sent.upserts.iter().map(|cluster| Arc::clone(&cluster.resource.name)).collect();
             self.stale_endpoints.append(&mut names);

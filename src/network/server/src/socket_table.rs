@@ -3,6 +3,7 @@
 
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+use std::path::Path;
 
 use nix::libc;
 use socket2::{Socket, Type};
@@ -10,8 +11,8 @@ use socket2::{Socket, Type};
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 /// The size of `nlmsghdr`.
 const HEADER_LEN: usize = 16;
-/// The size of `nlmsghdr` and `inet_diag_req_v2`.
-const REQUEST_LEN: usize = 72;
+/// The size of `inet_diag_req_v2`.
+const REQUEST_LEN: usize = 56;
 /// The size of `inet_diag_msg`, which attributes follow.
 const ENTRY_LEN: usize = 72;
 /// The kernel sends at most this much at once.
@@ -96,34 +97,75 @@ pub fn list_connected_udp(port: u16) -> io::Result<Vec<SocketEntry>> {
     list(libc::IPPROTO_UDP, CONNECTED, port, 0)
 }
 
-/// The kernel prepares each datagram during the previous system call, so this never waits. Port 0 stands for all.
-/// `extensions` is the bit mask of the optional attributes that are wanted.
+/// What waits in a Unix socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnixQueue {
+    /// The connections that a listener has not accepted.
+    Connections(u32),
+    /// The bytes that have not been read from an accepted connection.
+    Bytes { inode: u32, len: u32 },
+}
+
+/// The queues of the listener at this path, and of the connections that it has accepted.
+///
+/// # Errors
+/// If the kernel lacks `unix_diag`.
+pub fn list_unix_queues(path: &Path) -> io::Result<Vec<UnixQueue>> {
+    /// The size of `unix_diag_msg`, which attributes follow.
+    const UNIX_ENTRY_LEN: usize = 16;
+    const SHOW_NAME_AND_QUEUES: u32 = 0x11;
+    const UNIX_DIAG_NAME: u16 = 0;
+    const UNIX_DIAG_RQLEN: u16 = 4;
+    let mut request = [0; 24];
+    request[0] = libc::AF_UNIX as u8;
+    request[4..8].copy_from_slice(&(CONNECTED | LISTENING).to_ne_bytes());
+    request[12..16].copy_from_slice(&SHOW_NAME_AND_QUEUES.to_ne_bytes());
+    dump(&request, |message| {
+        let attributes = message.get(UNIX_ENTRY_LEN..)?;
+        let name = find_attribute(attributes, UNIX_DIAG_NAME)?;
+        let len = u32::from_ne_bytes(field(find_attribute(attributes, UNIX_DIAG_RQLEN)?, 0)?);
+        let inode = u32::from_ne_bytes(field(message, 4)?);
+        let is_listener = u32::from(*message.get(2)?) == LISTENING.ilog2();
+        let queue = if is_listener { UnixQueue::Connections(len) } else { UnixQueue::Bytes { inode, len } };
+        (name.strip_suffix(b"\0").unwrap_or(name) == path.as_os_str().as_encoded_bytes()).then_some(queue)
+    })
+}
+
+/// Port 0 stands for all. `extensions` is the bit mask of the optional attributes that are wanted.
 fn list(protocol: i32, states: u32, port: u16, extensions: u8) -> io::Result<Vec<SocketEntry>> {
-    let mut socket =
-        Socket::new(libc::AF_NETLINK.into(), Type::DGRAM.nonblocking(), Some(libc::NETLINK_SOCK_DIAG.into()))?;
-    let mut datagram = vec![0; DATAGRAM_LEN_MAX];
     let mut entries = Vec::new();
     for family in [libc::AF_INET, libc::AF_INET6] {
         let mut request = [0; REQUEST_LEN];
-        request[..4].copy_from_slice(&(REQUEST_LEN as u32).to_ne_bytes());
-        request[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-        request[6..8].copy_from_slice(&((libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16).to_ne_bytes());
-        request[16..19].copy_from_slice(&[family as u8, protocol as u8, extensions]);
-        request[20..24].copy_from_slice(&states.to_ne_bytes());
-        request[24..26].copy_from_slice(&port.to_be_bytes());
-        socket.send(&request)?;
-        loop {
-            let len = socket.read(&mut datagram)?;
-            if !read_datagram(&datagram[..len], &mut entries)? {
-                break;
-            }
-        }
+        request[..3].copy_from_slice(&[family as u8, protocol as u8, extensions]);
+        request[4..8].copy_from_slice(&states.to_ne_bytes());
+        request[8..10].copy_from_slice(&port.to_be_bytes());
+        entries.extend(dump(&request, read_entry)?);
     }
     Ok(entries)
 }
 
-/// Adds the sockets in a datagram. Returns whether more datagrams follow.
-fn read_datagram(mut rest: &[u8], entries: &mut Vec<SocketEntry>) -> io::Result<bool> {
+/// Sends a request, and reads each socket in the response. The kernel prepares each datagram during the previous system call, so this
+/// never waits.
+fn dump<T>(request: &[u8], read: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
+    let mut socket =
+        Socket::new(libc::AF_NETLINK.into(), Type::DGRAM.nonblocking(), Some(libc::NETLINK_SOCK_DIAG.into()))?;
+    let mut header = [0; HEADER_LEN];
+    header[..4].copy_from_slice(&((HEADER_LEN + request.len()) as u32).to_ne_bytes());
+    header[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
+    header[6..8].copy_from_slice(&((libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16).to_ne_bytes());
+    socket.send(&[&header, request].concat())?;
+    let mut datagram = vec![0; DATAGRAM_LEN_MAX];
+    let mut entries = Vec::new();
+    loop {
+        let len = socket.read(&mut datagram)?;
+        if !read_datagram(&datagram[..len], |message| entries.extend(read(message)))? {
+            return Ok(entries);
+        }
+    }
+}
+
+/// Visits the sockets in a datagram. Returns whether more datagrams follow.
+fn read_datagram(mut rest: &[u8], mut visit: impl FnMut(&[u8])) -> io::Result<bool> {
     while let (Some(len), Some(kind)) = (field(rest, 0).map(u32::from_ne_bytes), field(rest, 4).map(u16::from_ne_bytes))
     {
         let message = rest.get(HEADER_LEN..len as usize).ok_or(io::ErrorKind::InvalidData)?;
@@ -132,7 +174,7 @@ fn read_datagram(mut rest: &[u8], entries: &mut Vec<SocketEntry>) -> io::Result<
             let errno = field(message, 0).map_or(0, i32::from_ne_bytes);
             return if errno == 0 { Ok(false) } else { Err(io::Error::from_raw_os_error(-errno)) };
         }
-        entries.extend(read_entry(message));
+        visit(message);
         rest = rest.get((len as usize).next_multiple_of(4)..).unwrap_or_default();
     }
     Ok(true)

@@ -18,7 +18,7 @@
 //!  + zones           collect_faults                             collect_propagation, await_propagation
 //!                         |--> /faults, _faults                      |--> /propagation
 //!                         |--> _identity, /policies/_states          |--> _proxies (health)
-//!                         |--> _services, _proxies/{name}            |--> Ready, stages of a mesh CA
+//!                         |--> _services, _proxies/{name}            |--> Ready, steps of mTLS
 //!                         `--> /check                                `--> /check
 //! ```
 //!
@@ -36,7 +36,7 @@
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `reports` | calls and callers ([`CallReader`]), redundancy, credentials, and the `Ready` condition of policies |
 //! | `visibility` | removes the meshes that a user may not see from these reports |
-//! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
+//! | `steps` | the leader's loop that waits until proxies have acknowledged each step of a change of mTLS |
 //! | `control_plane_ca` | the CA of the server certificates of a group, and the progress of its rotation |
 
 mod ask;
@@ -47,12 +47,12 @@ pub mod control_plane_ca;
 mod error;
 mod faults;
 mod global_names;
-mod mesh_ca;
 mod propagation;
 mod questions;
 mod replica_answers;
 mod reports;
 mod service;
+mod steps;
 mod store_probe;
 mod visibility;
 mod written;
@@ -75,7 +75,6 @@ pub use faults::gateway_denials::{DenialFinder, GatewayCallsQuestion, GatewayDen
 pub use faults::outdated_replicas::find_unsupported;
 pub use faults::own::FaultCollector;
 pub use global_names::{GlobalNames, name_at_global};
-pub use mesh_ca::acknowledger::acknowledge_trusts;
 pub use propagation::joining_endpoints::admit_joining_endpoints;
 pub use propagation::outages::{has_instances, is_unavailable};
 pub use propagation::own::{Awaited, PropagationCollector, WAIT_MAX};
@@ -96,5 +95,6 @@ pub use reports::redundancy::report_redundancy;
 pub use reports::stage::StageReport;
 pub use reports::traffic::{CallReader, ZoneTrafficQuestion};
 pub use service::StatusService;
+pub use steps::acknowledger::acknowledge_steps;
 pub use store_probe::{Reachability, StoreProbe};
 pub use visibility::{restrict_faults, restrict_propagation, restrict_zones};

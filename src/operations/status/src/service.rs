@@ -71,7 +71,7 @@ impl StatusService {
             unapplied_sources,
             expiry_sources,
             refused_joins: Arc::default(),
-            trust_waits: watch::Sender::default(),
+            waiting_steps: watch::Sender::default(),
         });
         let propagation = PropagationCollector {
             store: Arc::clone(&store),

@@ -33,6 +33,7 @@ pub fn restrict_propagation(total: &mut PropagationTotal, meshes: &MeshFilter, s
     propagation.concerned = propagation.concerned.saturating_sub(acknowledged + pending + rejected);
     refused_by_zones.retain(|it| names.contains(find_mesh(&it.refusal.resource)));
     impact.offline.retain(|it| names.contains(&it.mesh));
+    impact.lost.retain(|it| names.contains(&it.mesh));
     impact.disconnected_pods.retain(|it| names.contains(&it.mesh));
     impact.outages.offline_meshes.retain(|it| names.contains(&it.mesh));
     impact.outages.unavailable_services.retain(|it| names.contains(&it.mesh));

@@ -55,7 +55,7 @@ impl PropagationCollector {
         for items in [&mut total.impact.unapplied, &mut total.impact.warnings] {
             *items = std::mem::take(items).into_iter().map(|item| names.replace_item(item)).collect();
         }
-        for proxies in [&mut total.impact.offline, &mut total.impact.disconnected_pods] {
+        for proxies in [&mut total.impact.offline, &mut total.impact.disconnected_pods, &mut total.impact.lost] {
             for mut proxy in std::mem::take(proxies) {
                 names.replace_proxy(&proxy.mesh, &mut proxy.name);
                 proxies.insert(proxy);

@@ -57,6 +57,15 @@ impl MetricRegistry {
         MetricScrape::new(self.0.iter().map(|(name, family)| (*name, lock(family).clone())).collect())
     }
 
+    /// Removes the series whose value for this label no longer exists.
+    pub fn forget_deleted(&self, label: &str, exists: impl Fn(&str) -> bool) {
+        for mut family in self.0.values().map(lock) {
+            if let Some(index) = family.definition.labels.iter().position(|(name, _)| *name == label) {
+                family.series.retain(|values, _| exists(&values[index]));
+            }
+        }
+    }
+
     /// `None` if the catalog has no metric with this name, type and labels.
     fn series(&self, key: &Key, ty: &str) -> Option<Arc<Series>> {
         let series = self.0.get(key.name()).and_then(|family| lock(family).bounded_series(key, ty));
@@ -157,6 +166,17 @@ mod tests {
             }
         };
         check(record, &[r#"messages_throttled_total{source="0"} 2"#, r#"messages_throttled_total{source="other"} 7"#]);
+    }
+
+    #[test]
+    fn the_series_of_a_deleted_mesh_are_forgotten() {
+        let registry = MetricRegistry::new(MetricSource::ControlPlane);
+        let record =
+            |mesh: &'static str| counter!("xds_dataplane_config_regenerated_total", "mesh" => mesh).increment(1);
+        metrics::with_local_recorder(&registry, || ["kept", "deleted"].map(record));
+        registry.forget_deleted("mesh", |mesh| mesh == "kept");
+        let text = registry.scrape().render(&[]);
+        assert!(text.contains(r#"mesh="kept""#) && !text.contains(r#"mesh="deleted""#), "{text}");
     }
 
     #[test]

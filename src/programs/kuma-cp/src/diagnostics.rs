@@ -50,6 +50,9 @@ impl MetricsService {
     }
 
     fn scrape(&self) -> MetricScrape {
+        let state = self.api.inspector.status.store.snapshot();
+        self.registry
+            .forget_deleted("mesh", |mesh| state.get(&model::Key::global(model::registry::MESH, mesh)).is_some());
         let mut scrape = self.registry.scrape();
         crate::metrics::state::add(&mut scrape, &self.api.inspector);
         scrape

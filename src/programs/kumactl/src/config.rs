@@ -87,9 +87,7 @@ impl ApiServer {
 
 fn is_remote(url: &str) -> bool {
     let url = Url::parse(url).ok();
-    let host = url.as_ref().and_then(Url::host_str).unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback = host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
-    host != "localhost" && !is_loopback
+    !url.as_ref().and_then(Url::host_str).is_some_and(model::address::is_localhost)
 }
 
 /// A header that is added to every request.

@@ -1,8 +1,8 @@
 //! The addresses at which members reach this control plane.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
+use model::address::is_localhost;
 use model::names::{is_unspecified, split_host_port};
 
 use crate::service::{ExposedAddresses, ExposureError, JoinServer};
@@ -33,7 +33,7 @@ pub(crate) struct TokenAddresses {
 /// The addresses of the replicas; empty if other machines cannot use their hosts. All are expected on the same port.
 pub(crate) fn list_replicas(server: &dyn JoinServer, replica_hosts: Vec<String>) -> Vec<String> {
     let hosts: BTreeSet<_> =
-        replica_hosts.into_iter().filter(|host| !is_loopback(host) && !is_unspecified(host)).collect();
+        replica_hosts.into_iter().filter(|host| !is_localhost(host) && !is_unspecified(host)).collect();
     hosts.iter().map(|host| with_port(host, server.port())).collect()
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn choose_default(
     if !addresses.is_empty() {
         return Ok(TokenAddresses { addresses, ..TokenAddresses::default() });
     }
-    let (local, mut hosts): (Vec<_>, Vec<_>) = server.own_hosts().into_iter().partition(|host| is_loopback(host));
+    let (local, mut hosts): (Vec<_>, Vec<_>) = server.own_hosts().into_iter().partition(|host| is_localhost(host));
     let warning = if hosts.is_empty() {
         hosts.push(local.into_iter().next().ok_or(JoinAddressError::Unknown)?);
         Some(format!("the token works only on the machine of the control plane, because {}", JoinAddressError::Unknown))
@@ -102,10 +102,6 @@ fn parse(text: &str) -> Option<(String, Option<u16>)> {
 
 fn with_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[cfg(test)]

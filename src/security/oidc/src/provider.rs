@@ -1,6 +1,5 @@
 //! Requests to a provider. Each has a timeout and a maximum size, and follows no redirect.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use failover::ConnectFailure;
@@ -68,7 +67,7 @@ impl ProviderClient {
     /// If `trust` has no usable CA.
     pub fn new(issuer: &str, trust: &Trust) -> Result<Self, ProviderError> {
         let tls = client_config(trust, None).map_err(|error| ProviderError::misconfigured(issuer, error))?;
-        let is_local = Url::parse(issuer).is_ok_and(|url| is_loopback(&url));
+        let is_local = Url::parse(issuer).is_ok_and(|url| url.host_str().is_some_and(model::address::is_localhost));
         let builder = if is_local { http_client::connect_directly(tls) } else { http_client::connect_outside(tls) };
         let builder = builder.user_agent("kuma-cp").timeout(REQUEST_TIMEOUT);
         let http = builder.build().map_err(|error| ProviderError::misconfigured(issuer, error))?;
@@ -152,12 +151,9 @@ pub(crate) fn is_issuer_url(url: &str) -> bool {
 
 /// Accepts HTTPS, and HTTP on this machine.
 fn parse_secure_url(text: &str) -> Option<Url> {
-    Url::parse(text).ok().filter(|url| url.scheme() == "https" || url.scheme() == "http" && is_loopback(url))
-}
-
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    Url::parse(text).ok().filter(|url| {
+        url.scheme() == "https" || url.scheme() == "http" && url.host_str().is_some_and(model::address::is_localhost)
+    })
 }
 
 async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), ProviderError> {

@@ -1,13 +1,14 @@
-//! Certificates and CAs that are replaced while requests flow.
+//! Certificates, CAs and TLS settings that are replaced while requests flow.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::kumactl::Kumactl;
 use crate::status::{expect, resource};
-use crate::world::World;
+use crate::world::{SOON, World, identity};
 
 /// The pause between requests.
 const PACE: Duration = Duration::from_millis(20);
@@ -61,4 +62,42 @@ async fn smoke_the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request()
     let spire = resource("MeshIdentity", "spire", json!({"provider": {"type": "Spire", "spire": {}}}));
     world.control_plane.apply(&spire).await?;
     expect(&kumactl, ROTATE, &Value::Null, 1, "rotate the CA there").await
+}
+
+#[tokio::test]
+async fn changes_of_mtls_wait_for_a_caller_whose_agent_is_stalled_and_fail_no_request() -> Result<()> {
+    let mut world = World::permitted("24h").await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
+    let versions = |version| {
+        let rule = json!({"default": {"tlsVersion": {"min": version, "max": version}}});
+        json!({"apply": [resource("MeshTLS", "versions", json!({"rules": [rule]}))]})
+    };
+    let mesh = |mode| json!({"type": "Mesh", "name": "default", "mode": mode});
+    let off = json!({"apply": [mesh("Plaintext")], "delete": [identity("24h")]});
+    let on = json!({"apply": [mesh("Encrypted"), identity("24h")]});
+    let port = world.client.outbound_port(0).context("no outbound")?;
+    let calls = async {
+        let mut pace = tokio::time::interval(PACE);
+        loop {
+            pace.tick().await;
+            let (status, body) = sandbox::call(port, "/").await?;
+            anyhow::ensure!(status == 200, "a request failed with {status}: {body}");
+        }
+    };
+    let changes = async {
+        let waits = |faults: &Value| faults["warnings"].to_string().contains("WaitingForProxies");
+        for change in [versions("TLS12"), versions("TLS13"), off, on] {
+            world.client.process().signal(Signal::SIGSTOP)?;
+            world.control_plane.post("/apply", &change).await?;
+            world.control_plane.until("/faults", SOON, waits).await?;
+            expect(&kumactl, &["wait", "mesh", "default", "--timeout=3s"], &Value::Null, 3, "proxy client-1").await?;
+            world.client.process().signal(Signal::SIGCONT)?;
+            world.control_plane.until("/faults", SOON, |faults| !waits(faults)).await?;
+        }
+        world.client.call_until(SOON, |_, body| body.contains("saw spiffe://")).await.map(drop)
+    };
+    tokio::select! {
+        result = calls => result,
+        result = changes => result,
+    }
 }

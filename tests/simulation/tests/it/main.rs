@@ -3,4 +3,6 @@
 mod certificates;
 mod changes;
 mod findings;
+mod random_changes;
 mod shop;
+mod transitions;

@@ -17,6 +17,8 @@ use crate::messages::{DiscoveryResponse, ResourceId};
 
 /// Starts the nonces of the responses that the filter makes.
 const OWN_NONCE: &str = "on-demand-";
+/// Ends the nonce if the response follows previous versions of its resources, so that Envoy may reject it.
+const UNPROVEN: &str = "-unproven";
 
 /// The actions that the owner of the filter must take, in this order.
 #[derive(Debug)]
@@ -25,14 +27,11 @@ pub(crate) enum FilterAction {
     ToEnvoy(Bytes),
     /// Send this `DeltaDiscoveryRequest`.
     ToControlPlane(Bytes),
-    /// Envoy has rejected a resource that was withheld, for this reason. End the stream: on the next one, the control plane sends
-    /// the resource again, gets the rejection itself, and diagnoses it.
+    /// Envoy has rejected a withheld resource for this reason, although it has accepted the sample. End the stream: on the next one,
+    /// the control plane sends the resource again, gets the rejection itself, and diagnoses it.
     Reconnect(String),
-    /// Envoy has rejected a change of a loaded service, so the withheld ones may have the same fault. Start no load until the
-    /// control plane has replaced them.
-    PauseLoads,
-    /// Envoy has accepted new versions of all that it had rejected.
-    ResumeLoads,
+    /// No service has these addresses any more.
+    Forget(BTreeSet<SocketAddr>),
 }
 
 /// The state of one Envoy process.
@@ -41,6 +40,10 @@ pub(crate) struct ServiceFilter {
     rules: LoadRules,
     /// The addresses that the workload has used.
     used: BTreeSet<SocketAddr>,
+    /// Whether a used service waits for the control plane to send the rest of it.
+    has_incomplete: bool,
+    /// The address of each listener of a service, withheld or not.
+    addresses: BTreeMap<String, SocketAddr>,
     withheld: WithheldResources,
     /// The resources that Envoy has got, each with the texts in it that may name a cluster.
     given: BTreeMap<ResourceKey, BTreeSet<String>>,
@@ -80,6 +83,9 @@ struct StreamState {
 impl ServiceFilter {
     /// Begins a stream, and loads the services at `used` that were requested meanwhile.
     pub(crate) fn open_stream(&mut self, used: &BTreeSet<SocketAddr>) {
+        if !self.stream.sent_services.is_empty() {
+            self.withheld.fallbacks.keep_all();
+        }
         if std::mem::take(&mut self.stream).unanswered.values().any(Option::is_some) {
             self.passthrough.repeat_update();
         }
@@ -88,7 +94,7 @@ impl ServiceFilter {
         self.mark_used(used);
     }
 
-    /// Loads the services at these addresses, and never withholds one there again.
+    /// Loads the services at these addresses, and withholds none there until it is deleted.
     pub(crate) fn mark_used(&mut self, addresses: &BTreeSet<SocketAddr>) {
         self.used.extend(addresses);
         self.load_needed();
@@ -100,7 +106,7 @@ impl ServiceFilter {
         !self.stream.outgoing.is_empty() || self.stream.unanswered.keys().any(|nonce| nonce.starts_with(OWN_NONCE))
     }
 
-    /// Sends what waits for endpoints or for an answer of Envoy that has not come.
+    /// Gives up the running loads, so that the stream can end.
     pub(crate) fn stop_waiting(&mut self) {
         self.stream.warming.clear();
         self.stream.unanswered.retain(|nonce, _| !nonce.starts_with(OWN_NONCE));
@@ -125,9 +131,14 @@ impl ServiceFilter {
     fn load_needed(&mut self) {
         self.load_clusters(self.withheld.list_clusters().filter(|name| !self.rules.allow(name)).cloned().collect());
         let needed = self.withheld.list_listeners().filter(|(name, address)| !self.may_withhold(name, *address));
-        let names: Vec<_> = needed.map(|(name, _)| name.clone()).collect();
+        // An incomplete service would delay all other loads, and its connections are held anyway.
+        let (ready, incomplete): (Vec<_>, Vec<_>) = needed.partition(|(name, address)| {
+            !self.rules.allow(name) || !self.passthrough.can_hold(*address) || self.withheld.is_complete(name)
+        });
+        self.has_incomplete = !incomplete.is_empty();
+        let names: Vec<_> = ready.into_iter().map(|(name, _)| name.clone()).collect();
         let listeners = names.into_iter().filter_map(|name| self.start_loading(name)).collect();
-        self.send_own(Kind::Listener, listeners, Vec::new());
+        self.send_withheld(Kind::Listener, listeners, Vec::new());
     }
 
     /// Returns the listener, if it was withheld.
@@ -141,16 +152,28 @@ impl ServiceFilter {
     fn load_clusters(&mut self, names: BTreeSet<String>) {
         let clusters = names.iter().filter_map(|name| self.withheld.take_cluster(name)).collect();
         self.stream.warming.extend(names);
-        self.send_own(Kind::Cluster, clusters, Vec::new());
+        self.send_withheld(Kind::Cluster, clusters, Vec::new());
     }
 
     /// Sends the passthrough alone, so that a rejection can only concern it.
     fn update_passthrough(&mut self) {
         let listeners = self.passthrough.take_update();
-        self.send_own(Kind::Listener, listeners, Vec::new());
+        self.send_own(Kind::Listener, listeners, Vec::new(), "");
     }
 
-    fn send_own(&mut self, kind: Kind, resources: Vec<Bytes>, removed: Vec<String>) {
+    /// Sends resources that were withheld. Those that Envoy may reject follow their previous versions.
+    fn send_withheld(&mut self, kind: Kind, mut resources: Vec<Bytes>, removed: Vec<String>) {
+        let mut unproven = Vec::new();
+        for resource in &mut resources {
+            if let Some(previous) = self.withheld.fallbacks.take(&(kind, ResourceId::read(resource).name)) {
+                unproven.push(std::mem::replace(resource, previous));
+            }
+        }
+        self.send_own(kind, resources, removed, "");
+        self.send_own(kind, unproven, Vec::new(), UNPROVEN);
+    }
+
+    fn send_own(&mut self, kind: Kind, resources: Vec<Bytes>, removed: Vec<String>, suffix: &str) {
         if !resources.is_empty() || !removed.is_empty() {
             if !self.stream.opened.contains(&kind) {
                 let versions = resources.iter().map(|it| ResourceId::read(it)).map(|id| (id.name, id.version));
@@ -160,7 +183,7 @@ impl ServiceFilter {
             let response = DiscoveryResponse {
                 system_version: self.revision.clone(),
                 type_url: kind.type_url().to_owned(),
-                nonce: format!("{OWN_NONCE}{}", self.last_nonce),
+                nonce: format!("{OWN_NONCE}{}{suffix}", self.last_nonce),
                 resources,
                 removed,
                 ..DiscoveryResponse::default()
@@ -193,7 +216,7 @@ impl ServiceFilter {
         let mut has_passthrough = false;
         for name in sent.chain(response.removed.iter().cloned()) {
             has_passthrough |= kind == Kind::Listener && Passthrough::has_name(&name);
-            if is_service_in_mesh(&name) {
+            if is_service_in_mesh(&name) && kind != Kind::Endpoints {
                 self.stream.sent_services.entry(response.nonce.clone()).or_default().push((kind, name.clone()));
             }
             self.stop_waiting_for(&(kind, name));
@@ -215,6 +238,7 @@ impl ServiceFilter {
 
     /// Moves the responses through their queues, and ends the loads that are complete.
     fn advance(&mut self) {
+        let mut has_retried = false;
         loop {
             if let Some((kind, response)) = self.stream.outgoing.pop_front_if(|_| self.stream.warming.is_empty()) {
                 self.emit(kind, &response);
@@ -222,9 +246,14 @@ impl ServiceFilter {
                 && let Some((kind, response)) = self.stream.incoming.pop_front()
             {
                 self.filter_response(kind, response);
+            } else if self.has_incomplete && !std::mem::replace(&mut has_retried, true) {
+                self.load_needed();
             } else {
                 break;
             }
+        }
+        if self.stream.outgoing.is_empty() && self.stream.sent_services.is_empty() && self.stream.rejected.is_empty() {
+            self.withheld.fallbacks.forget_unneeded();
         }
         if self.stream.outgoing.is_empty() && self.stream.unanswered.is_empty() {
             self.has_unloaded_changed |= self.loading.extract_if(.., |_, unsent| unsent.is_empty()).count() > 0;

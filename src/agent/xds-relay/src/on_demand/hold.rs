@@ -47,11 +47,10 @@ use crate::messages::RELAY_CLUSTER;
 pub(super) const HOLD: &str = "system_on_demand";
 /// Where the filter chain asks for its clusters.
 pub(crate) const HOLD_SERVICE: &str = "/envoy.service.cluster.v3.ClusterDiscoveryService/DeltaClusters";
-/// Never answers, so that a request to it is a timer. See [`build_delay`].
+/// Answers when the PROXY header of a connection has been read. See [`build_delay`].
 pub(crate) const DELAY_SERVICE: &str = "/envoy.service.auth.v3.Authorization/Check";
-const FIRST_DATA_DELAY_NS: i32 = 50_000_000;
-/// How long Envoy holds a connection before it closes it.
-const HOLD_TIMEOUT_S: i64 = 15;
+/// How long Envoy holds a connection. It does not notice a client that gives up, so this only frees the sockets.
+const HOLD_TIMEOUT_S: i64 = 900;
 
 /// Adds the listener at the Unix socket to a bootstrap.
 pub(crate) fn add_reentry_listener(bootstrap: &mut Value, socket: &Path) {
@@ -147,7 +146,7 @@ fn build_chain() -> FilterChain {
 /// Delays the client's first data, and its FIN, until the listener at the Unix socket has read the PROXY header. Envoy drops a
 /// connection whose FIN arrives while a listener filter runs. No other filter of Envoy pauses after the upstream is connected.
 fn build_delay() -> ExtAuthz {
-    let timeout = Some(Duration { seconds: 0, nanos: FIRST_DATA_DELAY_NS });
+    let timeout = Some(Duration { seconds: HOLD_TIMEOUT_S, nanos: 0 });
     let grpc_service = Some(core::GrpcService { timeout, ..build_relay_service() });
     ExtAuthz { stat_prefix: HOLD.to_owned(), grpc_service, failure_mode_allow: true, ..Default::default() }
 }
@@ -168,6 +167,11 @@ fn ask_relay() -> core::ConfigSource {
     };
     let config_source_specifier = Some(core::config_source::ConfigSourceSpecifier::ApiConfigSource(api));
     core::ConfigSource { config_source_specifier, ..Default::default() }
+}
+
+/// The name of the cluster for which the chain asks, if a connection has this destination.
+pub(super) fn name_cluster(destination: SocketAddr) -> String {
+    format!("{HOLD}/{destination}")
 }
 
 /// The destination of the connection for which the chain has asked for a cluster with this name.

@@ -1,6 +1,6 @@
-//! Takes the requests for services from held connections and DNS lookups, and keeps the used addresses in a file.
+//! Takes the requests for services from held connections and DNS lookups, and keeps the addresses of those connections in a file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,16 +9,19 @@ use anyhow::Result;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use machine::files;
+use model::Timestamp;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::hold::{encode_cluster, parse_destination};
+use super::hold::{encode_cluster, name_cluster, parse_destination};
 use crate::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse};
 
-/// The file in the work directory, with one address on each line.
+/// The file in the work directory, with an address and the time of its held connection on each line.
 const USED_FILE: &str = "kuma-used-services";
+/// After this time a new process no longer loads a service at once. If it is still called, a connection is held and remembered again.
+const REMEMBERED_FOR: Duration = Duration::from_hours(7 * 24);
 /// After this time a DNS answer is sent although its service is not loaded. Envoy then holds the connection.
 const LOOKUP_WAIT: Duration = Duration::from_millis(100);
 /// A held connection that waits longer is logged.
@@ -28,6 +31,8 @@ const SLOW_LOAD: Duration = Duration::from_secs(5);
 #[derive(Clone, Default)]
 pub struct ServiceLoader {
     used: watch::Sender<BTreeSet<SocketAddr>>,
+    /// Those of them to which a connection was held, each with its time. A lookup alone may be that of a scan.
+    connected: watch::Sender<BTreeMap<SocketAddr, Timestamp>>,
     unloaded: watch::Sender<BTreeSet<SocketAddr>>,
 }
 
@@ -40,6 +45,12 @@ impl ServiceLoader {
     /// Replaces the addresses whose listeners Envoy does not run yet.
     pub(crate) fn set_unloaded(&self, addresses: BTreeSet<SocketAddr>) {
         self.unloaded.send_replace(addresses);
+    }
+
+    /// Forgets the addresses of deleted services, and removes the clusters of their held connections.
+    pub(crate) fn forget(&self, addresses: &BTreeSet<SocketAddr>) {
+        self.used.send_modify(|used| used.retain(|address| !addresses.contains(address)));
+        self.connected.send_if_modified(|all| addresses.iter().filter_map(|address| all.remove(address)).count() > 0);
     }
 
     /// Starts loading the services at the addresses in a DNS answer; `None` if there are none to load. If the answer waits for the
@@ -62,8 +73,11 @@ impl ServiceLoader {
     ) -> impl Stream<Item = Bytes> {
         let names =
             requests.flat_map(|it| futures::stream::iter(DiscoveryRequest::decode(it).unwrap_or_default().subscribe));
-        names.flat_map_unordered(None, move |name| {
-            let mut loaded = Box::pin(self.load(parse_destination(&name).into_iter().collect()));
+        let removals = self.remove_clusters();
+        let clusters = names.flat_map_unordered(None, move |name| {
+            let destination = parse_destination(&name);
+            self.connected.send_modify(|all| all.extend(destination.map(|address| (address, clock::now()))));
+            let mut loaded = Box::pin(self.load(destination.into_iter().collect()));
             let resources = vec![encode_cluster(name.clone(), &socket)];
             Box::pin(futures::stream::once(async move {
                 if timeout(SLOW_LOAD, &mut loaded).await.is_err() {
@@ -74,6 +88,25 @@ impl ServiceLoader {
                 let type_url = CLUSTERS.to_owned();
                 DiscoveryResponse { type_url, nonce: name, resources, ..Default::default() }.encode_to_vec().into()
             }))
+        });
+        futures::stream::select(clusters, removals)
+    }
+
+    /// The responses that remove the clusters of forgotten addresses.
+    fn remove_clusters(&self) -> impl Stream<Item = Bytes> + use<> {
+        let watched = (self.connected.subscribe(), BTreeSet::from_iter(self.connected.borrow().keys().copied()));
+        futures::stream::unfold(watched, async |(mut connected, mut known)| {
+            loop {
+                connected.changed().await.ok()?;
+                let current = BTreeSet::from_iter(connected.borrow_and_update().keys().copied());
+                let removed = Vec::from_iter(known.difference(&current).copied().map(name_cluster));
+                known = current;
+                if let Some(nonce) = removed.first().cloned() {
+                    let response =
+                        DiscoveryResponse { type_url: CLUSTERS.to_owned(), nonce, removed, ..Default::default() };
+                    return Some((response.encode_to_vec().into(), (connected, known)));
+                }
+            }
         })
     }
 
@@ -86,16 +119,24 @@ impl ServiceLoader {
     /// Adds the addresses that an earlier process has used. Without the file, their services are loaded at their next use.
     pub(crate) fn read_used(&self, work_dir: &Path) {
         let text = std::fs::read_to_string(work_dir.join(USED_FILE)).unwrap_or_default();
-        self.used.send_modify(|used| used.extend(text.lines().filter_map(|line| line.parse::<SocketAddr>().ok())));
+        let lines = text.lines().filter_map(|line| line.split_once(' '));
+        let parsed =
+            lines.filter_map(|(address, time)| address.parse::<SocketAddr>().ok().zip(time.parse::<Timestamp>().ok()));
+        let recent = BTreeMap::from_iter(
+            parsed.filter(|(_, time)| clock::now().duration_since(*time).unsigned_abs() < REMEMBERED_FOR),
+        );
+        self.used.send_modify(|used| used.extend(recent.keys()));
+        self.connected.send_replace(recent);
     }
 
-    /// Writes the used addresses whenever they change, until `stop`.
+    /// Writes the addresses of held connections whenever they change, until `stop`.
     pub(crate) async fn save_used(self, work_dir: PathBuf, stop: CancellationToken) -> Result<()> {
-        let mut used = self.watch_used();
+        let mut used = self.connected.subscribe();
         loop {
-            let text: String = used.borrow_and_update().iter().map(|address| address.to_string() + "\n").collect();
+            let text: String =
+                used.borrow_and_update().iter().map(|(address, time)| format!("{address} {time}\n")).collect();
             let path = work_dir.join(USED_FILE);
-            if !text.is_empty()
+            if (!text.is_empty() || path.exists())
                 && let Err(error) = tokio::task::spawn_blocking(move || files::write(&path, text.as_bytes())).await?
             {
                 tracing::warn!("after a restart, services are loaded only at their next use: {error:#}");

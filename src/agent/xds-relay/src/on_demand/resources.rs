@@ -78,6 +78,7 @@ impl LoadRules {
 }
 
 /// A listener that gets its connections from the outbound passthrough.
+#[derive(PartialEq, Eq)]
 pub(super) struct ServiceListener {
     pub(super) address: SocketAddr,
     /// The filters and routes of the listener.

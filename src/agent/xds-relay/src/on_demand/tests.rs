@@ -11,8 +11,8 @@ use proptest::prelude::*;
 
 use self::control_plane::{ControlPlane, SERVICES, address_of, name_service};
 use self::envoy::EncodedEnvoy;
+use super::filter::{FilterAction, ServiceFilter};
 use super::resources::list_mentions;
-use super::{FilterAction, ServiceFilter};
 
 #[derive(Clone, Debug)]
 enum Event {
@@ -114,7 +114,7 @@ impl Simulation {
                 FilterAction::ToEnvoy(response) => self.links[1].push_back(response),
                 FilterAction::ToControlPlane(request) => self.links[3].extend(self.is_connected.then_some(request)),
                 FilterAction::Reconnect(why) => panic!("Envoy has rejected a resource: {why}"),
-                FilterAction::PauseLoads | FilterAction::ResumeLoads => panic!("Envoy has rejected a change"),
+                FilterAction::Forget(addresses) => self.used.retain(|address| !addresses.contains(address)),
             }
         }
         self.links[0].extend(self.control_plane.list_responses());

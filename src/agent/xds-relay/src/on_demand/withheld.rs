@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use super::resources::{Kind, ResourceKey, ServiceListener};
+use super::fallbacks::Fallbacks;
+use super::resources::{Kind, ResourceKey, ServiceListener, list_mentions};
 use crate::messages::ResourceId;
 
 /// Each resource is a copy, so that none keeps a whole response in memory.
@@ -17,6 +18,9 @@ pub(super) struct WithheldResources {
     /// its parts stay here until Envoy subscribes to them.
     parts: BTreeMap<ResourceKey, PartState>,
     changes: SubscriptionChanges,
+    pub(super) fallbacks: Fallbacks,
+    /// Whether Envoy rejects the newest version of any service.
+    pub(super) has_rejections: bool,
 }
 
 /// The last answer of the control plane to the subscription of a part.
@@ -35,26 +39,44 @@ pub(super) struct SubscriptionChanges {
 
 impl WithheldResources {
     pub(super) fn insert_listener(&mut self, name: String, listener: ServiceListener, resource: &[u8]) {
-        let previous = self.listeners.remove(&name).map(|(previous, _)| previous.parts).unwrap_or_default();
-        previous.difference(&listener.parts).for_each(|part| self.unsubscribe(part));
+        let key = (Kind::Listener, name.clone());
+        match self.listeners.remove(&name) {
+            Some((previous, encoded)) if previous == listener => {
+                self.fallbacks.replace(key, encoded, resource, self.has_rejections);
+            }
+            Some((previous, _)) => {
+                self.fallbacks.take(&key);
+                previous.parts.difference(&listener.parts).for_each(|part| self.unsubscribe(part));
+            }
+            None => {}
+        }
         listener.parts.iter().for_each(|part| self.subscribe(part.clone()));
         self.listeners.insert(name, (listener, Bytes::copy_from_slice(resource)));
     }
 
     pub(super) fn insert_cluster(&mut self, name: String, resource: &[u8]) {
         self.subscribe((Kind::Endpoints, name.clone()));
-        self.clusters.insert(name, Bytes::copy_from_slice(resource));
+        if let Some(previous) = self.clusters.insert(name.clone(), Bytes::copy_from_slice(resource)) {
+            self.fallbacks.replace((Kind::Cluster, name), previous, resource, self.has_rejections);
+        }
     }
 
     /// Stores a new version of a part, or its removal. Returns `false` if the part is not withheld.
     pub(super) fn update_part(&mut self, part: &ResourceKey, resource: Option<&[u8]>) -> bool {
-        let read =
-            || resource.map_or(PartState::Removed, |resource| PartState::Stored(Bytes::copy_from_slice(resource)));
-        self.parts.get_mut(part).map(|state| *state = read()).is_some()
+        let Some(state) = self.parts.get_mut(part) else { return false };
+        let next = resource.map_or(PartState::Removed, |resource| PartState::Stored(Bytes::copy_from_slice(resource)));
+        match (std::mem::replace(state, next), resource) {
+            (PartState::Stored(previous), Some(resource)) if part.0 != Kind::Endpoints => {
+                self.fallbacks.replace(part.clone(), previous, resource, self.has_rejections);
+            }
+            _ => drop(self.fallbacks.take(part)),
+        }
+        true
     }
 
     /// Forgets a listener or cluster that the control plane has removed, with its parts.
     pub(super) fn remove(&mut self, kind: Kind, name: &str) {
+        self.fallbacks.take(&(kind, name.to_owned()));
         if kind == Kind::Listener {
             let parts = self.take_listener(name).into_iter().flat_map(|(listener, _)| listener.parts);
             parts.for_each(|part| self.unsubscribe(&part));
@@ -78,6 +100,23 @@ impl WithheldResources {
 
     pub(super) fn has_part(&self, part: &ResourceKey) -> bool {
         self.parts.contains_key(part)
+    }
+
+    /// Whether the control plane has sent all that a listener needs. Loading it then waits only for Envoy.
+    pub(super) fn is_complete(&self, listener: &str) -> bool {
+        let Some((listener, resource)) = self.listeners.get(listener) else { return true };
+        let has_endpoints = |resource: &[u8]| {
+            let mentions = list_mentions(resource);
+            let mut clusters = mentions.iter().flat_map(|text| self.find_clusters(text));
+            clusters
+                .all(|name| !matches!(self.parts.get(&(Kind::Endpoints, name.to_owned())), Some(PartState::Unanswered)))
+        };
+        has_endpoints(resource)
+            && listener.parts.iter().all(|part| match self.parts.get(part) {
+                Some(PartState::Unanswered) => false,
+                Some(PartState::Stored(resource)) => has_endpoints(resource),
+                Some(PartState::Removed) | None => true,
+            })
     }
 
     pub(super) fn list_listeners(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
@@ -127,6 +166,7 @@ impl WithheldResources {
 
     fn unsubscribe(&mut self, part: &ResourceKey) {
         if self.parts.remove(part).is_some() {
+            self.fallbacks.take(part);
             self.changes.added.remove(part);
             self.changes.removed.insert(part.clone());
         }

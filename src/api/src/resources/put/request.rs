@@ -23,13 +23,26 @@ pub(super) struct PutRequest<'a> {
     pub(super) stored: Option<&'a Resource>,
     /// The labels of the body, with those that the control plane computes.
     pub(super) computed_labels: Labels,
+    /// The MeshIdentity that keeps its generated authority in the Secret to which the request gives a new value.
+    pub(super) signing_identity: Option<&'a Resource>,
 }
 
 impl<'a> PutRequest<'a> {
     pub(super) fn new(call: &'a Call, key: &'a Key, body: &'a Submission, state: &'a State) -> Result<Self, Problem> {
         let site = &call.settings().site;
         let stored = state.get(key).map(|stored| &**stored);
-        Ok(Self { call, key, body, state, site, stored, computed_labels: compute_labels(key, body, site)? })
+        let is_new_secret = key.kind == registry::SECRET && stored.is_none_or(|stored| stored.spec != body.spec);
+        let signing_identity = is_new_secret.then(|| find_signing_identity(state, key)).flatten();
+        Ok(Self {
+            call,
+            key,
+            body,
+            state,
+            site,
+            stored,
+            computed_labels: compute_labels(key, body, site)?,
+            signing_identity,
+        })
     }
 
     /// The title of its errors.
@@ -42,15 +55,11 @@ impl<'a> PutRequest<'a> {
         let previous_plan = self.stored.and_then(Resource::spec).map(MeshRollout::hash_plan);
         spec.get::<MeshRollout>().filter(|rollout| Some(rollout.hash_plan()) != previous_plan)
     }
+}
 
-    /// The MeshIdentity that keeps its generated authority in the Secret to which the request gives a new value.
-    pub(super) fn find_signing_identity(&self) -> Option<&'a Resource> {
-        if self.key.kind != registry::SECRET || self.stored.is_some_and(|stored| stored.spec == self.body.spec) {
-            return None;
-        }
-        let mut identities = self.state.in_mesh(registry::MESH_IDENTITY, &self.key.mesh).map(|identity| &**identity);
-        identities.find(|identity| has_own_authority(&identity.spec) && authority_secrets(identity).contains(self.key))
-    }
+fn find_signing_identity<'a>(state: &'a State, secret: &'a Key) -> Option<&'a Resource> {
+    let mut identities = state.in_mesh(registry::MESH_IDENTITY, &secret.mesh).map(|identity| &**identity);
+    identities.find(|identity| has_own_authority(&identity.spec) && authority_secrets(identity).contains(secret))
 }
 
 fn compute_labels(key: &Key, body: &Submission, site: &Site) -> Result<Labels, Problem> {

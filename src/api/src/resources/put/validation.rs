@@ -80,7 +80,7 @@ pub(super) fn check_content(request: &PutRequest<'_>, content: &Content) -> Resu
 /// warning.
 fn check_authority(request: &PutRequest<'_>) -> Result<(), Problem> {
     let is_new_on_global = *request.site == Site::Global && request.stored.is_none();
-    let identity = request.find_signing_identity();
+    let identity = request.signing_identity;
     let Some(identity) = identity.filter(|it| is_new_on_global && request.site.is_origin_of(&it.meta.labels)) else {
         return Ok(());
     };

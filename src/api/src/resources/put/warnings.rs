@@ -17,7 +17,7 @@ pub(super) fn list(request: &PutRequest<'_>, content: &Content) -> Vec<String> {
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
     warnings.extend(rbac::warn_of_unknown_names(state, site, &content.spec));
-    warnings.extend(request.find_signing_identity().map(warn_of_authority));
+    warnings.extend(request.signing_identity.map(warn_of_authority));
     warnings
 }
 

@@ -11,7 +11,7 @@ use model::labels::{self, LabelSubject, MixedRoles, Namespace, Site};
 use model::{Labels, Spec, registry};
 
 use super::derived::{Derived, DerivedObject, owner, without_computed};
-use super::endpoints::protocol_change::FindMeshService;
+use super::mesh_service::FindMeshService;
 use super::service_fields::routing::set_node_label;
 use super::workload::workload_name;
 use super::{inbounds, zone_proxies};

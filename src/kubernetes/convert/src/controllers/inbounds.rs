@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use model::kinds::dataplane::{Inbound, InboundHealth, InboundState};
 use model::kinds::destination_ports::PORTS_MAX;
+use model::kinds::mesh_service::ProtocolChange;
 use model::kinds::protocol::Protocol;
 
 use super::dataplane::DataplaneFacts;
-use super::endpoints::protocol_change::find_kept_protocol;
 use super::excluded_ports::excluded_ports;
 use super::headless_names::headless_name;
 use super::service_fields::protocol::{protocol_of, shared_protocol};
@@ -117,7 +117,7 @@ fn choose_protocol(
     let ObjectMeta { name, namespace, .. } = &service.metadata;
     let of_pod = service.spec.addresses().next().is_none().then(|| headless_name(&pod.metadata.name, name, namespace));
     let mut stored = [name].into_iter().chain(&of_pod).filter_map(|name| (facts.find_mesh_service)(name));
-    stored.find_map(|stored| find_kept_protocol(stored, port.port)).unwrap_or(wanted)
+    stored.find_map(|stored| ProtocolChange::find_kept(stored, port.port)).unwrap_or(wanted)
 }
 
 fn rank(state: InboundState) -> u8 {

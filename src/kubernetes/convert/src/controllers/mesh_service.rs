@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::kinds::destination_ports::PORTS_MAX;
-use model::kinds::mesh_service::{EndpointState, PodEndpoint, ServiceEndpoints};
+use model::kinds::mesh_service::{EndpointState, PodEndpoint, ProtocolChange, ServiceEndpoints};
 use model::kinds::protocol::Protocol;
 use model::{Labels, Resource, labels, registry};
 use serde_json::{Value, json};
@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::derived::{DerivedObject, owner, set_managed, without_computed};
 use super::endpoints::handover::next_step;
 use super::endpoints::machines::ListedMachines;
-use super::endpoints::protocol_change::{FindMeshService, find_called_protocol, next_change};
 use super::endpoints::slices::{Listed, Pods, within_limit};
 use super::headless_names::headless_name;
 use super::service_fields::protocol::protocol_of;
@@ -21,6 +20,9 @@ use crate::objects::{
     EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServicePortView, ServiceView, SliceEndpoint,
     TargetObject,
 };
+
+/// Finds a stored MeshService of the namespace by its name there.
+pub type FindMeshService<'a> = &'a dyn Fn(&str) -> Option<&'a model::Resource>;
 
 /// Labels of a Pod by which StatefulSets number them.
 const POD_NUMBERS: [&str; 2] = [labels::STATEFUL_SET_POD_NAME, "apps.kubernetes.io/pod-index"];
@@ -80,9 +82,9 @@ impl OwnFields {
     fn follow_protocol_changes(&mut self, ports: &[(&ServicePortView, Protocol)], facts: &MeshServiceFacts<'_>) {
         let has_sidecars = self.endpoints.partial || self.endpoints.pods.iter().any(|pod| !pod.without_sidecar);
         let Some(stored) = (facts.find_mesh_service)(&self.name).filter(|_| has_sidecars) else { return };
-        let changes = ports
-            .iter()
-            .filter_map(|(port, wanted)| Some((port.section_name(), next_change(stored, port.port, *wanted)?)));
+        let changes = ports.iter().filter_map(|(port, wanted)| {
+            Some((port.section_name(), ProtocolChange::find_next(stored, port.port, *wanted)?))
+        });
         self.endpoints.protocol_changes = changes.collect();
     }
 }
@@ -184,7 +186,7 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     let of_mesh = Vec::from_iter(facts.machines.iter().copied().filter(|machine| *machine.key.mesh == *mesh));
     let stored = (facts.find_mesh_service)(&meta.name);
     let is_called_with_http =
-        |number| stored.and_then(|it| find_called_protocol(it, number)).is_some_and(Protocol::is_http);
+        |number| stored.and_then(|it| ProtocolChange::find_called(it, number)).is_some_and(Protocol::is_http);
     let machines = ListedMachines::read(service, facts.namespace, &mut ports, &of_mesh, is_called_with_http);
     let ((mut own, endpoints_warning), is_headless) = match service.spec.cluster_ip.as_str() {
         "" => return MeshServices::default(),

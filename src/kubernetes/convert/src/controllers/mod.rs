@@ -21,9 +21,9 @@ mod zone_proxies;
 
 pub use dataplane::{DataplaneError, DataplaneFacts, DataplaneSettings, dataplane, dataplane_object};
 pub use derived::{Derived, DerivedObject};
-pub use endpoints::protocol_change::FindMeshService;
 pub use excluded_ports::too_many_excluded_ports;
 pub use finished_pod::is_only_sidecar_left;
+pub use mesh_service::FindMeshService;
 pub use mesh_service::{MeshServiceFacts, MeshServices, mesh_services};
 pub use mesh_zone_address::{MeshZoneAddressFacts, UnreachableIngress, mesh_zone_address};
 pub use node_taint::CniPods;

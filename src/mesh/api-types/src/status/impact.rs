@@ -17,6 +17,10 @@ pub struct Impact {
     /// Those of them whose Pods are ready. They are known to run, with endpoints that are no longer updated.
     #[serde(default, rename = "disconnectedPods", skip_serializing_if = "BTreeSet::is_empty")]
     pub disconnected_pods: BTreeSet<ProxyName>,
+    /// The proxies that have run, are not connected, and were not seen to stop. Some have no Dataplane any more. Only the report on the
+    /// newest configuration has them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost: BTreeSet<ProxyName>,
     #[serde(flatten)]
     pub outages: Outages,
     /// Errors that keep the write from taking effect, or that it caused.

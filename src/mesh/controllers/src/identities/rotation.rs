@@ -15,6 +15,7 @@ use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::kinds::secret::Secret;
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST};
+use model::transition::Transition;
 use model::{Key, Labels, Resource, Spec};
 use store::State;
 
@@ -225,6 +226,9 @@ fn end_stage(
             let orphans = orphans(pass.state(), &trust.key.mesh);
             let rotation = time_label(trust, ROTATING);
             let is_requested = predates(trust, rotation) || orphans.iter().any(|orphan| predates(orphan, rotation));
+            if is_requested && !orphans.is_empty() && is_changing_identities(pass.state(), &trust.key.mesh) {
+                return Ok(());
+            }
             if is_requested && !published(pass.state(), &trust.key.mesh).any(is_behind) {
                 orphans.iter().for_each(|orphan| pass.delete(&orphan.key));
             }
@@ -240,6 +244,11 @@ fn end_stage(
     }
     pass.put(trust.key.clone(), labels, Spec::from_typed(spec)?, None);
     Ok(())
+}
+
+/// Whether proxies may still keep the certificates of a deleted MeshIdentity for their late callers.
+fn is_changing_identities(state: &State, mesh: &str) -> bool {
+    state.record(&Transition::record(mesh, false)).is_some_and(|it| it.find_difference().identities)
 }
 
 /// Writes the generated CA of an identity to its Secrets, with the rotation that it is from, or 0.
@@ -264,8 +273,12 @@ pub(super) fn secret_labels(rotation: i64) -> Labels {
 /// Ends the stages of deleted MeshIdentities. If no identity is left, a rotation only has to delete their MeshTrusts.
 pub(super) fn clean_orphans(pass: &mut Pass, mesh: &str) {
     let has_identity = pass.state().in_mesh(MESH_IDENTITY, mesh).any(|identity| mesh_ca::has_provider(identity));
+    // While mTLS is being turned off, proxies still use their certificates.
+    let transition = pass.state().record(&Transition::record(mesh, false));
+    let is_in_use =
+        has_identity || transition.is_some_and(|it| it.list_terms().any(|terms| !terms.identities.is_empty()));
     for orphan in orphans(pass.state(), mesh) {
-        if !has_identity && predates(&orphan, requested(pass.state(), mesh)) {
+        if !is_in_use && predates(&orphan, requested(pass.state(), mesh)) {
             pass.delete(&orphan.key);
         } else if TrustStage::from_trust(&orphan).is_some() {
             let mut labels = orphan.meta.labels.clone();

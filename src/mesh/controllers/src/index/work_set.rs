@@ -11,6 +11,8 @@ use model::Key;
 pub struct WorkSet {
     /// Meshes with changed MeshIdentities, MeshTrusts or Secrets.
     pub identities: BTreeSet<Arc<str>>,
+    /// Further meshes whose transition may have to start, or to take its next step.
+    pub transitions: BTreeSet<Arc<str>>,
     /// Workloads with a changed Dataplane, MeshService or Workload, each with its mesh.
     pub workloads: BTreeSet<(Arc<str>, String)>,
     /// MeshMultiZoneServices whose matched services may have changed.
@@ -43,6 +45,7 @@ impl WorkSet {
     /// Keeps only the meshes that `keeps` selects.
     pub fn retain(&mut self, keeps: impl Fn(&Arc<str>) -> bool) {
         self.identities.retain(&keeps);
+        self.transitions.retain(&keeps);
         self.zone_addresses.retain(&keeps);
         self.backend_refs.retain(&keeps);
         self.workloads.retain(|(mesh, _)| keeps(mesh));

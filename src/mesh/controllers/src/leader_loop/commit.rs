@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use model::labels::{NAMESPACE, ZONE};
-use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::registry::{MESH_IDENTITY, MESH_SERVICE, MESH_TRUST, SECRET};
+use model::transition::Transition;
 use model::{Key, Timestamp};
 use server::limits::FairQueue;
 use store::{Atomicity, CommitError, GuardFailure, Op, State, Txn};
@@ -146,6 +147,7 @@ impl RefusedResources {
         let mut conflict = None;
         let mut without_identities = BTreeSet::new();
         let mut resources = Vec::new();
+        let mut transitions = Vec::new();
         for (of, part) in parts(txn) {
             match of {
                 // After a conflict, the addresses of this pass may be those of deleted services.
@@ -162,8 +164,10 @@ impl RefusedResources {
                 }
                 Part::Resource(key) if without_identities.contains(&key.mesh) => {}
                 Part::Resource(key) => resources.push((key, part)),
+                Part::Transition(mesh) => transitions.push((mesh, part)),
             }
         }
+        let mut incomplete = without_identities;
         // Deletions come first: on Kubernetes a name can move to another mesh only when it is free.
         let (deletions, others) =
             resources.into_iter().partition(|(_, part)| matches!(part.ops.last(), Some(Op::Delete(_))));
@@ -176,8 +180,13 @@ impl RefusedResources {
                     running.push(async move { (key, write.await) });
                 }
                 let Some((key, result)) = running.next().await else { break };
-                conflict = self.conflict_of(Some(key), result)?.or(conflict);
+                let failure = self.conflict_of(Some(key.clone()), result)?;
+                incomplete.extend((failure.is_some() && key.kind == MESH_SERVICE).then_some(key.mesh));
+                conflict = failure.or(conflict);
             }
+        }
+        for (_, part) in transitions.into_iter().filter(|(mesh, _)| !incomplete.contains(mesh)) {
+            conflict = self.conflict_of(None, commit(part).await)?.or(conflict);
         }
         conflict.map_or(Ok(()), |failure| Err(failure.into()))
     }
@@ -239,6 +248,8 @@ enum Part {
     /// The identities of a mesh, their keys and their trusts.
     Identities(Arc<str>),
     Resource(Key),
+    /// The transition of a mesh. It comes last, so that proxies which acknowledge its step have the services of that step.
+    Transition(Arc<str>),
 }
 
 impl Part {
@@ -253,7 +264,9 @@ fn parts(txn: Txn) -> BTreeMap<Part, Txn> {
     let part_of = |key: &Key| match [MESH_IDENTITY, MESH_TRUST, SECRET].contains(&key.kind) {
         true => Part::Identities(Arc::clone(&key.mesh)),
         false if *key == last_addresses => Part::LastAddresses,
-        false => Part::Resource(key.clone()),
+        false => {
+            Transition::find_any_mesh(key).map_or_else(|| Part::Resource(key.clone()), |it| Part::Transition(it.into()))
+        }
     };
     let mut parts: BTreeMap<_, Txn> = BTreeMap::new();
     for op in txn.ops {

@@ -89,7 +89,8 @@ impl DefaultPolicies<'_> {
         let (unedited, edited): (Vec<_>, Vec<_>) =
             keys.filter_map(|key| state.get(&key)).partition(|it| is_default_policy(it));
         let keeps_identity = edited.iter().any(|it| it.key.kind == MESH_IDENTITY);
-        unedited.into_iter().filter(|_| !keeps_identity).map(|it| it.key.clone()).collect()
+        // Kubernetes deletes them one by one. A proxy that has its identity and no permission would deny all calls.
+        unedited.into_iter().rev().filter(|_| !keeps_identity).map(|it| it.key.clone()).collect()
     }
 
     fn build_puts(&self, defaults: Vec<(Kind, String, Spec)>, site: &Site) -> Result<Vec<Put>, MixedRoles> {

@@ -1,11 +1,16 @@
 //! Generates a MeshService for each workload that runs on machines.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::kinds::int_or_string::IntOrString;
-use model::kinds::mesh_service::{GENERATOR, MeshService, MeshServicePort, MeshServiceSelector};
+use model::kinds::mesh_service::{
+    GENERATOR, MeshService, MeshServicePort, MeshServiceSelector, MeshServiceStatus, ProtocolChange, ServiceEndpoints,
+    is_generated,
+};
+use model::kinds::protocol::Protocol;
 use model::kinds::selector::LabelSelector;
 use model::names::is_like_synced;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
@@ -33,7 +38,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, timers: &mut Re
         let dataplanes = dataplanes(pass, &key.mesh, &settings.select_machines(&name));
         match pass.state().get(&key).cloned() {
             // A service of this name that was not generated is left alone.
-            Some(existing) if !existing.is_local() || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
+            Some(existing) if !is_generated(&existing) => {}
             Some(existing) if dataplanes.is_empty() => retire(pass, &existing, settings, timers),
             Some(existing) => update(pass, &existing, &dataplanes, settings),
             // A proxy chooses its workload, and could keep the service of another zone out with it.
@@ -80,12 +85,29 @@ fn create(pass: &mut Pass, key: Key, name: &str, dataplanes: &[Arc<Resource>], s
 fn update(pass: &mut Pass, existing: &Resource, dataplanes: &[Arc<Resource>], settings: &ControllerSettings) {
     let (Some(spec), Some(first)) = (existing.spec::<MeshService>(), dataplanes.first()) else { return };
     let keeps_ports = dataplanes.iter().any(|dataplane| ports(dataplane) == spec.ports);
-    let wanted_ports = if keeps_ports { spec.ports.clone() } else { ports(first) };
+    let mut wanted_ports = if keeps_ports { spec.ports.clone() } else { ports(first) };
+    let protocol_changes = delay_protocols(existing, &mut wanted_ports);
+    if ProtocolChange::list(existing).map_or(!protocol_changes.is_empty(), |stored| *stored != protocol_changes) {
+        let endpoints = (!protocol_changes.is_empty())
+            .then(|| ServiceEndpoints { protocol_changes, ..ServiceEndpoints::default() });
+        let stored = existing.status::<MeshServiceStatus>().cloned().unwrap_or_default();
+        pass.put_status(&existing.key, MeshServiceStatus { endpoints, ..stored });
+    }
     let labels = labels(&existing.meta.labels, &existing.key, dataplanes, settings);
     if labels != existing.meta.labels || wanted_ports != spec.ports {
         let spec = MeshService { ports: wanted_ports, ..spec.clone() };
         write(pass, existing.key.clone(), labels, spec, None);
     }
+}
+
+/// Lets the callers of the ports that change between TCP and HTTP use TCP, and returns these changes.
+fn delay_protocols(existing: &Resource, wanted: &mut [MeshServicePort]) -> BTreeMap<String, ProtocolChange> {
+    let changes = wanted.iter_mut().filter_map(|port| {
+        let change = ProtocolChange::find_next(existing, port.port.try_into().ok()?, port.protocol())?;
+        port.app_protocol = Protocol::Tcp.to_string();
+        Some((port.section_name(), change))
+    });
+    changes.collect()
 }
 
 fn write(pass: &mut Pass, key: Key, labels: Labels, spec: MeshService, owner: Option<Key>) {

@@ -13,6 +13,7 @@ use model::{Key, Resource, Timestamp};
 use store::ResourceTimers;
 
 use super::service_status::selected;
+use crate::identities::lost_proxies;
 use crate::pass::Pass;
 use crate::selectors::is_drained;
 use crate::settings::ControllerSettings;
@@ -119,14 +120,16 @@ pub(crate) fn reconcile(
 /// Deletes the expired Dataplanes that proxies registered. Those that users wrote or drained wait for their proxies.
 fn retire(pass: &mut Pass, expired: &[Arc<Resource>]) {
     let called = called_dataplanes(pass, expired);
+    let mut lost = Vec::new();
     for dataplane in expired.iter().filter(|dataplane| !called.contains(&dataplane.key)) {
         if is_registered(dataplane) && !is_drained(dataplane) {
             tracing::info!(dataplane = %dataplane.key, "deleting the Dataplane of an offline proxy");
-            pass.delete(&dataplane.key);
+            lost.push(dataplane.key.clone());
         } else {
             pass.put_status(&dataplane.key, Presence::Pending.in_status_of(dataplane));
         }
     }
+    lost_proxies::replace_dataplanes(pass, &lost);
 }
 
 fn next_multiple(at: Timestamp, seconds: i64) -> Timestamp {

@@ -15,6 +15,7 @@ use model::kinds::mesh_service::{
 };
 use model::kinds::mesh_trust::MeshTrust;
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
+use model::transition::Transition;
 use model::{Key, Labels, Resource, Spec};
 
 use super::super::pass::Pass;
@@ -23,6 +24,7 @@ use super::super::settings::ControllerSettings;
 use super::capacity::{CapacityTimers, count_capacity};
 use super::count_pacer::CountPacer;
 use crate::identities::mesh_ca::{self, has_provider};
+use crate::identities::transitions::list_ready_identities;
 
 /// Updates state, identities and status of local MeshServices.
 pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, pacer: &mut CountPacer, timers: &mut CapacityTimers) {
@@ -94,6 +96,9 @@ struct MeshIdentities<'a> {
     /// Identities that have been ready before.
     were_ready: BTreeSet<Key>,
     identities: Vec<Arc<Resource>>,
+    /// Announcements for the identities that are gone, and whose certificates late proxies still have.
+    former: Vec<Arc<Resource>>,
+    transition: Option<Transition>,
     requirement: IdentityRequirement,
     trust_domains: BTreeSet<String>,
     zone: &'a str,
@@ -117,7 +122,13 @@ impl<'a> MeshIdentities<'a> {
         let trusts = pass.state().in_mesh(MESH_TRUST, mesh);
         let identities = pass.in_mesh(MESH_IDENTITY, mesh);
         let were_ready = identities.iter().filter(|identity| mesh_ca::was_ready(pass.state(), identity));
+        let transition = pass.state().record(&Transition::record(mesh, false));
+        let changing = transition.as_ref().filter(|transition| transition.find_step().is_some());
+        let former = changing
+            .map(|it| it.list_former_identities(mesh, &list_ready_identities(pass.state(), mesh, &settings.zone)));
         Self {
+            former: former.unwrap_or_default(),
+            transition,
             were_ready: were_ready.map(|identity| identity.key.clone()).collect(),
             identities,
             requirement: IdentityRequirement::read(mesh, |key| pass.state().get(key)),
@@ -138,7 +149,7 @@ impl<'a> MeshIdentities<'a> {
         if dataplanes.iter().any(|dataplane| self.is_lost(dataplane)) {
             ids.extend(stored.iter().filter(|id| id.kind == ServiceIdentityType::SpiffeId).map(|id| id.value.clone()));
         }
-        for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
+        for identity in self.identities.iter().filter(|i| self.is_ready(i, true)).chain(&self.former) {
             for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
                 let labels = &dataplane.meta.labels;
                 // Most instances have the same ID, and it must be granted to only one of them.
@@ -150,13 +161,23 @@ impl<'a> MeshIdentities<'a> {
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()
     }
 
-    /// A service that was ready once stays ready as long as the mesh has an identity, or requires one.
+    /// Callers use mTLS when the terms in use say so for all instances. After that, only a transition makes them use plaintext
+    /// again: an instance that joins without an identity does not.
     fn tls(&self, status: &MeshServiceStatus, dataplanes: &[Arc<Resource>]) -> TlsStatus {
-        if self.identities.is_empty() && self.requirement == IdentityRequirement::None {
-            return TlsStatus::NotReady;
-        }
+        let is_encrypted =
+            |proxy: &Resource| self.transition.as_ref().is_none_or(|it| it.used.encrypted.contains(&proxy.meta.labels));
+        let is_off = match &self.transition {
+            Some(Transition { used, former, .. }) => {
+                let was_encrypted =
+                    |proxy: &Resource| former.iter().any(|it| it.encrypted.contains(&proxy.meta.labels));
+                used.encrypted.is_empty()
+                    || !dataplanes.iter().any(|it| is_encrypted(it)) && dataplanes.iter().any(|it| was_encrypted(it))
+            }
+            None => self.identities.is_empty() && self.requirement == IdentityRequirement::None,
+        };
+        let is_new = status.tls.status.is_none();
         let was_ready = status.tls.status == Some(TlsStatus::Ready);
-        if was_ready || dataplanes.iter().all(|dataplane| self.takes_mtls(dataplane, status.tls.status.is_none())) {
+        if !is_off && (was_ready || dataplanes.iter().all(|it| is_encrypted(it) && self.takes_mtls(it, is_new))) {
             TlsStatus::Ready
         } else {
             TlsStatus::NotReady

@@ -5,6 +5,9 @@
 /// Present if `kuma-dp` may withhold services from Envoy.
 pub const ENABLED_KEY: &str = "kuma.on_demand";
 
+/// A proxy with at most this many outbounds gets them all. They cost about 15 MiB.
+pub const SMALL_SCOPE_MAX: usize = 100;
+
 /// Followed by the name of a listener or cluster that Envoy must get even if the workload does not call it.
 pub const SAMPLE_PREFIX: &str = "kuma.on_demand_sample.";
 

@@ -349,6 +349,11 @@ reasons! {
         "a new CA waits for proxies or zones",
         "bring them back, or skip them",
         "operate/certificates.md#rotate-the-ca-of-a-mesh";
+    /// Warning: a change of mTLS, identities, TLS versions or a protocol has not taken all its steps.
+    WaitingForProxies = Warning:
+        "a change of mTLS or of a protocol waits for proxies or zones",
+        "bring them back, or skip them",
+        "concepts/ordering.md";
     /// Warning: the control plane cannot log in to Vault, or gets no new intermediate CA from it.
     CaRenewalFailed = Warning:
         "the control plane cannot get an intermediate CA from Vault",

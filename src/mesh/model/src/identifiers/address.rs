@@ -16,6 +16,11 @@ const METADATA_SERVICES: [IpAddr; 5] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
 ];
 
+/// Whether the host of a URL, or an address, is `localhost` or on the loopback interface.
+pub fn is_localhost(host: &str) -> bool {
+    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+}
+
 /// Whether an address can be that of one other machine. False for loopback, link-local and similar addresses, and for the
 /// metadata services of clouds.
 pub fn is_remote(address: IpAddr) -> bool {

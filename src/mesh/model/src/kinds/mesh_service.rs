@@ -2,6 +2,7 @@
 
 mod capacity;
 mod endpoints;
+mod protocol_change;
 mod without_sidecar;
 
 use schemars::JsonSchema;
@@ -9,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use self::capacity::ServiceCapacity;
-pub use self::endpoints::{EndpointState, PodEndpoint, ProtocolChange, ServiceEndpoints};
+pub use self::endpoints::{EndpointState, PodEndpoint, ServiceEndpoints};
+pub use self::protocol_change::ProtocolChange;
 use super::destination::{Address, HostnameGeneratorStatus, Vip};
 use super::destination_ports;
 use super::int_or_string::IntOrString;
@@ -27,6 +29,11 @@ use crate::violation::Violations;
 
 /// The value of `kuma.io/managed-by` on services that are generated from the Dataplanes of a Universal zone.
 pub const GENERATOR: &str = "meshservice-generator";
+
+/// Whether the control plane of this zone has generated a service from its Dataplanes.
+pub fn is_generated(service: &crate::Resource) -> bool {
+    service.is_local() && service.label(labels::MANAGED_BY) == Some(GENERATOR)
+}
 
 text_enum! {
     /// Whether a service has a healthy endpoint.
@@ -181,7 +188,7 @@ pub struct MeshServiceStatus {
     pub hostname_generators: Vec<HostnameGeneratorStatus>,
     /// The numbers of its proxies, by state.
     pub dataplane_proxies: DataplaneProxies,
-    /// The endpoints of its Kubernetes Service. Not in Kuma.
+    /// The endpoints of its Kubernetes Service, and the ports whose protocol is changing. Not in Kuma.
     pub endpoints: Option<ServiceEndpoints>,
     /// The ready and expected instances of the service, if it is part of a MeshMultiZoneService. Not in Kuma.
     pub capacity: Option<ServiceCapacity>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use model::Kri;
-use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX};
+use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX, SMALL_SCOPE_MAX};
 
 use super::EncodedPart;
 use crate::envoy::accesslog::AccessLog;
@@ -98,10 +98,16 @@ fn list_files(loggers: &[AccessLog]) -> Vec<String> {
     configs.filter_map(unpack::<FileAccessLog>).map(|log| log.path).collect()
 }
 
-/// The runtime keys that enable loading on demand, and name the first outbound of each variant.
+/// The runtime keys that enable loading on demand, and name a sample of each variant; none for a small scope. Changes are sent in
+/// the order of their names, so the first outbound in that order reaches Envoy no later than those that it stands for.
 pub(crate) fn list_runtime_keys(outbounds: &[Arc<OutboundResources>]) -> Arc<[String]> {
+    if outbounds.len() <= SMALL_SCOPE_MAX {
+        return Arc::default();
+    }
+    let mut by_name = Vec::from_iter(outbounds);
+    by_name.sort_by_key(|&outbound| outbound.encoded.listeners.entries().first().map(|entry| &entry.resource.name));
     let mut seen = BTreeSet::new();
-    let samples = outbounds.iter().filter(|outbound| outbound.variant.is_some_and(|variant| seen.insert(variant)));
+    let samples = by_name.iter().filter(|outbound| outbound.variant.is_some_and(|variant| seen.insert(variant)));
     let resources = samples.flat_map(|sample| [&sample.encoded.listeners, &sample.encoded.clusters]);
     let names = resources.flat_map(|layer| layer.entries()).map(|entry| &entry.resource.name);
     let keys = names.filter(|name| is_service_in_mesh(name)).map(|name| format!("{SAMPLE_PREFIX}{name}"));

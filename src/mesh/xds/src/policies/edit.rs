@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::is_ipv6;
+use model::transition::TlsLimits;
 use model::{Fault, FaultReason, Key, Kri, Labels, Resource, labels, registry};
 use policy::{Conf, InboundRules, Policy, ResourceRule, ResourceRules, Rules};
 use serde::de::DeserializeOwned;
@@ -26,6 +27,17 @@ use crate::resource_set::{Origin, ResourceSet};
 /// Maximum length of a socket path without its suffix, in bytes. kuma-dp truncates longer ones in the same way.
 pub(super) const SOCKET_PATH_LEN_MAX: usize = 98;
 
+/// What a proxy with a certificate accepts beyond its policies, for the sake of late peers. The default is nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ProxyTransition {
+    /// Whether its inbounds accept plaintext.
+    pub accepts_plaintext: bool,
+    /// Whether mTLS is being turned off for it. Its permissions then apply as they do in plaintext.
+    pub is_leaving: bool,
+    /// Replaces the versions and ciphers of its policies.
+    pub tls: Option<TlsLimits>,
+}
+
 /// What policies can read about a proxy. Each policy sees only what it declares.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxyTraits<'a> {
@@ -36,6 +48,8 @@ pub struct ProxyTraits<'a> {
     pub zone: &'a str,
     /// The identity; without one the proxy uses plaintext.
     pub identity: Option<&'a TlsIdentity>,
+    /// What it accepts beyond its policies while mTLS changes.
+    pub transition: &'a ProxyTransition,
     /// TLS versions and ciphers for connections in the mesh, if a MeshTLS sets them for the inbounds.
     pub upstream_tls: Option<&'a TlsParameters>,
     /// Trust domains of accepted workloads.

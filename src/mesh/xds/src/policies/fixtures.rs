@@ -191,6 +191,7 @@ impl World {
             labels: &self.labels,
             zone: "east",
             identity: self.identity.as_ref(),
+            transition: &crate::policies::ProxyTransition { accepts_plaintext: false, is_leaving: false, tls: None },
             upstream_tls: None,
             trust_domains: &shared.trust_domains,
             inbounds: &self.inbounds,

@@ -26,6 +26,7 @@ use crate::generators::tls::{
 };
 use crate::generators::transparent_proxy::{self, IpFamily};
 use crate::names;
+use crate::policies::ProxyTransition;
 use crate::resource_set::{Chain, ListenerResource};
 
 /// How long a permissive port waits for the TLS handshake of a sidecar. This covers one retransmission of TCP. After it the
@@ -45,12 +46,15 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 
 fn edit(edit: &mut Edit<'_>) {
     let Some(identity) = edit.proxy.identity else { return };
+    let transition = edit.proxy.transition;
     let mut strict_ports = BTreeSet::new();
     for inbound in edit.proxy.inbounds {
         let conf = conf_of(edit.rules, inbound, edit.unapplied);
-        let is_permissive = edit.rules.is_permissive(&inbound.address, inbound.port.into());
+        let is_permissive =
+            transition.accepts_plaintext || edit.rules.is_permissive(&inbound.address, inbound.port.into());
+        let params = transition_params(transition).or_else(|| tls_params(&conf));
         if let Some(listener) = edit.set.listeners.get_mut(&names::inbound(&inbound.section)) {
-            protect(listener, is_permissive, identity, edit.proxy.trust_domains, tls_params(&conf).as_ref());
+            protect(listener, is_permissive, identity, edit.proxy.trust_domains, params.as_ref());
         }
         if !is_permissive {
             strict_ports.insert(inbound.port);
@@ -82,6 +86,11 @@ pub(crate) fn upstream_params(
         return tls_params(&*unapplied.read(&rules.without_inbound(), rules.policies.last())?);
     }
     inbounds.iter().rev().find_map(|inbound| tls_params(&conf_of(rules, inbound, unapplied)))
+}
+
+/// The TLS settings of both sides of a proxy, while it must work with the old and the new ones of its peers.
+pub(crate) fn transition_params(transition: &ProxyTransition) -> Option<TlsParameters> {
+    tls_params(&transition.tls.as_ref()?.to_conf())
 }
 
 /// Replaces the filter chains of an inbound by those for mTLS and, if it is permissive, for plaintext.

@@ -34,7 +34,8 @@ fn edit(edit: &mut Edit<'_>) {
     deny_plaintext(edit);
     let Some(identity) = edit.proxy.identity else { return };
     let for_all_ports = edit.rules.for_all_ports();
-    for listener in edit.set.listeners.values_mut() {
+    let is_leaving = edit.proxy.transition.is_leaving;
+    for listener in edit.set.listeners.values_mut().filter(|it| !is_leaving || it.origin == Origin::Egress) {
         let rules: Vec<_> = if matches!(listener.origin, Origin::Inbound | Origin::Egress) {
             let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
             own.into_iter().flat_map(|own| &own.rules).collect()
@@ -64,13 +65,15 @@ fn edit(edit: &mut Edit<'_>) {
 
 /// The filter is the first one of [`FilterStage::Authorization`]. That stage is sent with the routes, so no connection is drained.
 fn deny_plaintext(edit: &mut Edit<'_>) {
+    let is_leaving = edit.proxy.transition.is_leaving;
+    let ignores_callers = |chain: &Chain| is_leaving || !chain.terminates_tls();
     for listener in edit.set.listeners.values_mut().filter(|listener| listener.origin == Origin::Inbound) {
         let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
-        let Some(own) = own.filter(|_| !listener.chains.iter().all(Chain::terminates_tls)) else { continue };
+        let Some(own) = own.filter(|_| listener.chains.iter().any(ignores_callers)) else { continue };
         let permissions = PortPermissions::new(&own.rules, PortRole::Inbound);
         let Some(matcher) = matcher::build_for_plaintext(&permissions) else { continue };
         let filter = pack(&HttpRbac { matcher: Some(matcher), ..Default::default() });
-        for hcm in listener.chains.iter_mut().filter(|chain| !chain.terminates_tls()).filter_map(Chain::hcm_mut) {
+        for hcm in listener.chains.iter_mut().filter(|chain| ignores_callers(chain)).filter_map(Chain::hcm_mut) {
             add_http_filter(hcm, FilterStage::Rbac, filter.clone()).name =
                 format!("{}.permissions", FilterStage::Authorization.name());
         }

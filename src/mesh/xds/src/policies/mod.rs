@@ -39,6 +39,6 @@ mod scope;
 mod tcp_ports;
 pub(crate) mod validation;
 
-pub use edit::{Edit, ProxyTraits, UnappliedPolicies};
+pub use edit::{Edit, ProxyTraits, ProxyTransition, UnappliedPolicies};
 pub use registry::{POLICIES, PolicyPlugin, apply};
 pub use scope::{Part, Reads};

@@ -145,6 +145,7 @@ impl ProxyTraits<'_> {
             mesh: self.mesh,
             zone: self.zone,
             identity: self.identity,
+            transition: self.transition,
             upstream_tls: self.upstream_tls,
             internal: self.internal,
             otel_backends: self.otel_backends,

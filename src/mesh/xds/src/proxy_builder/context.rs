@@ -20,6 +20,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
 use crate::mesh_cache::SharedParts;
+use crate::policies::ProxyTransition;
 use crate::policies::authorizers::{AuthorizationCheck, Authorizer};
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
@@ -42,6 +43,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) outbounds: Outbounds,
     pub(super) outbound_traits: OutboundTraits,
     pub(super) identity: Option<TlsIdentity>,
+    pub(super) transition: ProxyTransition,
     pub(super) upstream_tls: Option<TlsParameters>,
     pub(super) inbounds: Vec<InboundListener>,
     pub(super) authorization_checks: Vec<Vec<AuthorizationCheck>>,
@@ -84,10 +86,11 @@ impl<'a> ProxyContext<'a> {
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);
         let identity =
             last.and_then(|last| last.tls_identity(inputs)).cloned().or_else(|| Some(inputs.identity.as_ref()?.tls()));
+        let transition = identity.as_ref().map(|_| view.find_transition(entry)).unwrap_or_default();
         // A policy that cannot be read is reported when it is applied.
-        let upstream_tls = rules
-            .get(&registry::MESH_TLS)
-            .and_then(|rules| mesh_tls::upstream_params(rules, &inbounds, &mut UnappliedPolicies::default()));
+        let upstream_tls = mesh_tls::transition_params(&transition).or_else(|| {
+            mesh_tls::upstream_params(rules.get(&registry::MESH_TLS)?, &inbounds, &mut UnappliedPolicies::default())
+        });
         let outbound_traits = OutboundTraits {
             bind_to_port: !is_transparent || binds_outbounds,
             internal: view.settings().internal_addresses.for_proxy(inputs.metadata.ipv6_enabled),
@@ -107,6 +110,7 @@ impl<'a> ProxyContext<'a> {
             binds_outbounds,
             outbound_traits,
             identity,
+            transition,
             upstream_tls,
             inbounds,
             authorization_checks: rules.list_authorization_checks(view, entry),
@@ -183,6 +187,7 @@ impl<'a> ProxyContext<'a> {
             values: self.values.placeholders(),
             zone: &self.view.settings().zone,
             identity: self.identity.as_ref(),
+            transition: &self.transition,
             upstream_tls: self.upstream_tls.as_ref(),
             trust_domains: &self.trust_domains,
             inbounds: &self.inbounds,

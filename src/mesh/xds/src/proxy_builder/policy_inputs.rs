@@ -151,7 +151,7 @@ impl ProxyContext<'_> {
     /// Hash of what policies, patches and guards can read in every part with listeners or clusters.
     pub(super) fn hash_common_inputs(&self) -> InputsHash {
         let mut hasher = InputsHasher::default();
-        let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
+        let tls = (&self.identity, &self.transition, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
         let reports = (self.inputs.metadata.reports_calls(), self.has(Feature::LossReports));
         let features = (self.inputs.metadata.has_old_envoy(), reports, self.inputs.form);

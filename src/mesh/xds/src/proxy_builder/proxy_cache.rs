@@ -12,6 +12,7 @@ use super::context::ProxyContext;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::mesh_cache::{PortsVersion, SharedParts};
+use crate::policies::ProxyTransition;
 use crate::policies::authorizers::AuthorizationCheck;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
@@ -65,6 +66,7 @@ pub(super) struct Last {
     announcement: Option<Arc<str>>,
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
+    transition: ProxyTransition,
     reachable: Outbounds,
     authorization_checks: Vec<Vec<AuthorizationCheck>>,
     pub(super) rules: ProxyRules,
@@ -86,6 +88,7 @@ impl Last {
             announcement: proxy.view.announcement().cloned(),
             otel_backends: proxy.otel_backends,
             identity: proxy.identity,
+            transition: proxy.transition,
             reachable: proxy.outbounds,
             authorization_checks: proxy.authorization_checks,
             rules: proxy.rules,
@@ -130,6 +133,7 @@ impl Last {
             && otel_backends.eq(self.otel_backends.iter().map(Arc::as_ptr))
             && self.announcement.as_ref() == view.announcement()
             && self.authorization_checks == self.rules.list_authorization_checks(view, entry)
+            && (self.identity.is_none() || self.transition == view.find_transition(entry))
             && !self.depends_on_others;
         if !is_unaffected {
             return None;

@@ -16,14 +16,10 @@ const UNREAD_LEN_MAX: usize = 4;
 /// Maximum number of unanswered responses.
 const LEN_MAX: usize = 256;
 
-/// How long listeners and further clusters wait for warming clusters, before the caller uses
+/// How long warming clusters delay the listeners and clusters that do not depend on them, before the caller uses
 /// [`Session::stop_waiting`](super::Session::stop_waiting). Clusters that only need endpoints and secrets are ready much sooner.
 /// Health checks and DNS can take many seconds.
 pub const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How often [`WARMING_TIMEOUT`] passes before filters and routes stop waiting for a new cluster. They fail requests until it is warm,
-/// and a busy Envoy can need seconds for that.
-pub(super) const NEW_CLUSTER_TIMEOUTS: u8 = 10;
 
 /// How long a cluster that never warms blocks the next batch. This is longer than the default timeout of a health check.
 pub(super) const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -75,6 +71,11 @@ impl SentResponse {
             ProxyHas::Version(version) => Some((&change.name, version)),
             ProxyHas::Nothing | ProxyHas::UnknownVersion => None,
         })
+    }
+
+    fn list_new(&self) -> impl Iterator<Item = &Arc<str>> {
+        let is_version = |has| matches!(has, ProxyHas::Version(_));
+        self.changes.iter().filter(move |it| is_version(it.after) && !is_version(it.before)).map(|change| &change.name)
     }
 
     /// Whether it replaces or removes a resource whose version on the proxy is unknown.
@@ -132,14 +133,12 @@ impl InFlight {
 
     /// The same for resources of which the proxy may have no version yet.
     pub(super) fn is_waited_for_new(&self) -> bool {
-        self.has_new_within(1)
+        self.0.iter().any(|sent| !sent.is_overdue() && sent.list_new().next().is_some())
     }
 
-    /// Whether a resource of which the proxy may have no version yet is unanswered, after fewer than so many timeouts.
-    pub(super) fn has_new_within(&self, timeouts: u8) -> bool {
-        let is_version = |has| matches!(has, ProxyHas::Version(_));
-        let mut changes = self.0.iter().filter(|sent| sent.timeouts < timeouts).flat_map(|sent| &sent.changes);
-        changes.any(|change| is_version(change.after) && !is_version(change.before))
+    /// The unanswered resources of which the proxy may have no version yet.
+    pub(super) fn list_new(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.iter().flat_map(SentResponse::list_new)
     }
 
     /// Whether [`Self::stop_waiting`] would change anything.

@@ -33,6 +33,7 @@ const DISPLAY_NAME: &str = "kuma.io/display-name";
 pub struct DataplaneEntry {
     /// The stored resource.
     pub resource: Arc<Resource>,
+    /// Its spec, in which an inbound has HTTP while the callers of its generated service use that.
     pub spec: Arc<Dataplane>,
     /// What policies can select it by.
     pub subject: Arc<ProxySubject>,
@@ -129,6 +130,7 @@ impl DataplaneEntry {
         // The status decides which SPIFFE ID of a zone egress is accepted.
         self.labels == other.labels
             && own.spec == others.spec
+            && self.spec.inbounds() == other.spec.inbounds()
             && self.gateway.as_ref().map(|it| it.hash) == other.gateway.as_ref().map(|it| it.hash)
             && self.presence() == other.presence()
             && (own.status == others.status || !self.spec.is_zone_proxy())

@@ -154,7 +154,7 @@ impl<'a> EndpointResolver<'a> {
                     (Some(Arc::clone(spiffe_ids)), Arc::clone(&remote), Arc::clone(&none))
                 }
                 Details::External(spec) => {
-                    let ids: BTreeSet<_> = self.view.zone_egresses.iter().filter_map(|e| e.spiffe_id.clone()).collect();
+                    let ids: BTreeSet<_> = self.view.zone_egresses.iter().flat_map(|e| e.spiffe_ids.clone()).collect();
                     // Without an accepted ID no egress is called. It must not mean plain text.
                     let ids = (!self.view.zone_egresses.is_empty()).then(|| Arc::new(ids));
                     (ids, EndpointSet::new(self.egress_endpoints(spec), &self.view.settings), Arc::clone(&none))

@@ -2,6 +2,8 @@
 
 mod gateways;
 mod identities;
+mod protocols;
+pub(super) mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_service::{ServiceCapacity, ServiceEndpoints};
 use model::kinds::mesh_suspension::MeshSuspension;
+use model::transition::Transition;
 use model::{Change, Key, Kind, Kri, Resource, registry};
 use policy::{Policy, PolicyTargets};
 
@@ -70,6 +73,8 @@ struct Fold<'a> {
     has_new_destinations: bool,
     /// Whether the zone egresses may have changed.
     are_egresses_stale: bool,
+    /// Whether the record of the transition has changed, or a resource that it is compared with.
+    is_transition_stale: bool,
     for_scopes: ScopeChanges,
 }
 
@@ -87,6 +92,7 @@ impl<'a> Fold<'a> {
             policies: BTreeMap::new(),
             has_new_destinations: false,
             are_egresses_stale: false,
+            is_transition_stale: false,
             for_scopes: ScopeChanges::default(),
         }
     }
@@ -97,12 +103,17 @@ impl<'a> Fold<'a> {
             None => self.view.resources.remove(key),
         };
         self.view.invalid.remove(key);
+        let is_transition = Transition::find_mesh(key, false).is_some();
+        self.is_transition_stale |= is_transition
+            || [registry::MESH_IDENTITY, registry::MESH_TLS, registry::MESH_SUSPENSION].contains(&key.kind);
         match key.kind {
+            _ if is_transition => {}
             kind if kind == registry::DATAPLANE => self.dataplane(key, after),
             kind if kind.is_destination => {
                 self.listed_endpoints(key, [stored.as_ref(), after]);
                 self.destination(key, after);
                 self.note_capacity(key, [stored.as_ref(), after]);
+                self.refresh_protocols([stored.as_ref(), after]);
             }
             kind if kind.is_policy => self.policy(key, after, stored.as_ref()),
             kind if kind == registry::MESH_SUSPENSION => self.apply_suspension([stored.as_ref(), after]),
@@ -128,7 +139,7 @@ impl<'a> Fold<'a> {
         let known = after.and_then(|resource| self.view.dataplanes.get(&key.name)?.with_presence_of(resource));
         let keeps_scope = known.is_some();
         let entry = known.or_else(|| match DataplaneEntry::read(after?, &self.view.settings) {
-            Ok(entry) => Some(entry.with_gateway(&self.view)),
+            Ok(entry) => Some(self.keep_protocols(entry.with_gateway(&self.view))),
             Err(why) => {
                 self.view.invalid.insert(key.clone(), why.to_string());
                 None
@@ -352,9 +363,11 @@ impl<'a> Fold<'a> {
         if has_new_tls {
             self.refresh_plaintext();
         }
+        if self.is_transition_stale {
+            self.refresh_transition();
+        }
         if self.are_egresses_stale {
-            let proxies = self.view.dataplanes.zone_proxies();
-            let egresses = zone_egresses(proxies, &self.view.identities, &self.view.settings);
+            let egresses = zone_egresses(&self.view);
             if egresses != *self.view.zone_egresses {
                 self.view.zone_egresses = Arc::new(egresses);
                 let external = self.view.destinations.list_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE);

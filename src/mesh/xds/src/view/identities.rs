@@ -1,24 +1,24 @@
 //! The identities of workloads, and the CAs that they trust.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::kinds::dataplane::{ListenerState, ListenerType, select_endpoints};
-use model::kinds::mesh_identity::{MeshIdentity, accepted_id, best_match};
+use model::kinds::mesh_identity::{MeshIdentity, accepted_id, best_match, selects};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource};
 use pem::{EncodeConfig, LineEnding, Pem};
 
-use super::dataplanes::DataplaneEntry;
-use super::settings::ViewSettings;
+use super::MeshView;
 
 /// A zone egress for external services.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneEgress {
     pub address: String,
     pub port: u16,
-    pub spiffe_id: Option<String>,
+    /// The SPIFFE IDs that it may present. They are several only during a transition.
+    pub spiffe_ids: BTreeSet<String>,
 }
 
 /// MeshIdentities by name.
@@ -89,23 +89,22 @@ pub(super) fn certificates(bundle: &CaBundle) -> Option<String> {
 }
 
 /// The zone egresses that get calls, ordered by dataplane name.
-pub(super) fn zone_egresses<'a>(
-    dataplanes: impl IntoIterator<Item = &'a Arc<DataplaneEntry>>,
-    identities: &Identities,
-    settings: &ViewSettings,
-) -> Vec<ZoneEgress> {
+pub(super) fn zone_egresses(view: &MeshView) -> Vec<ZoneEgress> {
     let mut egresses = Vec::new();
-    for entry in dataplanes {
+    for entry in view.zone_proxies() {
         let Some(networking) = &entry.spec.networking else { continue };
-        let identity = identity_of(identities, &entry.labels);
-        let spiffe_id =
-            identity.and_then(|identity| accepted_id(identity, &entry.resource, &entry.labels, &settings.zone));
+        let others = view.identities().filter(|_| view.transition.is_in_progress());
+        let identities = view.identity_of(entry).into_iter().chain(others).chain(&view.transition.former_identities);
+        let selecting = identities.filter(|identity| selects(identity, &entry.labels));
+        let spiffe_ids = BTreeSet::from_iter(
+            selecting.filter_map(|it| accepted_id(it, &entry.resource, &entry.labels, &view.settings.zone)),
+        );
         for listener in &networking.listeners {
             if listener.kind == ListenerType::ZoneEgress && listener.state == ListenerState::Ready {
                 let egress = ZoneEgress {
                     address: networking.listener_address(listener).to_owned(),
                     port: u16::try_from(listener.port).unwrap_or(0),
-                    spiffe_id: spiffe_id.clone(),
+                    spiffe_ids: spiffe_ids.clone(),
                 };
                 egresses.push((egress, entry.presence()));
             }

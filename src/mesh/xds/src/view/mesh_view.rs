@@ -10,10 +10,12 @@ use model::kinds::mesh_identity::{self, IdentityRequirement, MeshIdentity, Selec
 use model::kinds::mesh_suspension::MeshSuspension;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
+use model::transition::Transition;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
 use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
+use super::fold::transition::MeshTransition;
 use super::reduced::ReducedViews;
 use super::scope::{AccessTable, MeshedInstances, ScopeGroups, ServiceAddresses};
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
@@ -43,6 +45,7 @@ pub struct MeshView {
     pub(super) identities: Identities,
     /// The proxies to which the default permission does not apply.
     pub(super) selected_proxies: Arc<SelectedProxies>,
+    pub(super) transition: Arc<MeshTransition>,
     pub(super) trusts: OrdMap<Arc<str>, Arc<Trust>>,
     pub(super) trusted_cas: Arc<BTreeMap<String, Vec<String>>>,
     /// MeshZoneAddresses by zone and name.
@@ -79,6 +82,7 @@ impl MeshView {
             announcement: None,
             identities: OrdMap::new(),
             selected_proxies: Arc::default(),
+            transition: Arc::default(),
             trusts: OrdMap::new(),
             trusted_cas: Arc::default(),
             zone_addresses: OrdMap::new(),
@@ -144,7 +148,8 @@ impl MeshView {
         }
         if key.kind == registry::CONFIG {
             return [VIRTUAL_RANGES, ANNOUNCEMENT_FOR_PROXIES].contains(&&*key.name)
-                || SelectedProxies::find_mesh(key) == Some(mesh);
+                || SelectedProxies::find_mesh(key) == Some(mesh)
+                || Transition::find_mesh(key, false) == Some(mesh);
         }
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
     }
@@ -400,6 +405,7 @@ impl MeshView {
             ("destinations", destinations(self) == destinations(other)),
             ("destination_endpoints", self.destination_endpoints == other.destination_endpoints),
             ("identities", self.identities == other.identities),
+            ("transition", self.transition == other.transition),
             ("trusted CAs", self.trusted_cas == other.trusted_cas),
             ("zone egresses", self.zone_egresses == other.zone_egresses),
             ("scopes", self.scopes.is_same(&other.scopes)),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, Presence, Registration};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::labels::LISTENER_ZONE_INGRESS;
+use model::transition::Transition;
 use model::{Key, Kind, Resource, Spec, registry};
 use policy::selection::{Selection, select};
 
@@ -75,7 +76,7 @@ impl MeshView {
                 Details::External(_) => false,
             }),
             kind if kind.is_policy => selecting.contains(*key),
-            kind => PUBLIC_KINDS.contains(&kind),
+            kind => PUBLIC_KINDS.contains(&kind) && Transition::find_any_mesh(key).is_none(),
         };
         keys.filter(is_replicated).filter_map(|key| Some((key, self.resource(key)?))).collect()
     }

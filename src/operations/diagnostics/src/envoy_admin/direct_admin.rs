@@ -20,6 +20,7 @@ use futures::future::BoxFuture;
 use identity::client_tls::{ClientTlsError, Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, X509Error, issue_for_hosts, proxy_host};
+use model::address::is_localhost;
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -166,7 +167,7 @@ impl DirectAdmin {
         let networking = dataplane.spec::<Dataplane>().and_then(|spec| spec.networking.as_ref());
         let networking = networking.ok_or(RequestError::NoAddress)?;
         let address = &networking.address;
-        if is_loopback(address) {
+        if is_localhost(address) {
             if let Some(path) = self.socket(dataplane) {
                 return Ok(Target::Socket(path));
             }
@@ -195,10 +196,6 @@ enum Target {
     Network(String, u16),
     /// A Unix socket on this machine.
     Socket(PathBuf),
-}
-
-fn is_loopback(address: &str) -> bool {
-    address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 impl EnvoyAdmin for DirectAdmin {

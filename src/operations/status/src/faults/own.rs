@@ -33,8 +33,8 @@ pub struct FaultCollector {
     pub(crate) expiry_sources: Vec<ExpirySource>,
     /// The joins that this replica has refused.
     pub refused_joins: Arc<join_server::RefusedJoins>,
-    /// The stages of new CAs that wait for somebody. The list is current only on the leader.
-    pub(crate) trust_waits: watch::Sender<Vec<Fault>>,
+    /// The steps of new CAs and of transitions that wait for somebody. The list is current only on the leader.
+    pub(crate) waiting_steps: watch::Sender<Vec<Fault>>,
 }
 
 impl FaultCollector {
@@ -66,7 +66,7 @@ impl FaultCollector {
         resources.extend(list_expiring(expiries));
         resources.extend(list_expiring(self.find_invalid_certificates(&state, filter)));
         if self.store.leadership().borrow().leads {
-            resources.extend(self.trust_waits.borrow().iter().cloned());
+            resources.extend(self.waiting_steps.borrow().iter().cloned());
         }
         resources.extend(self.peers.zones.iter().flat_map(|_| zone_trust::missing(&state)));
         if self.site.is_federated_zone() {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api_types::{Impact, ProxyName, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, Inbound};
+use model::transition::LostProxies;
 use model::{Change, FaultReason, Key, registry};
 use xds::{MeshView, Touched};
 
@@ -47,7 +48,12 @@ pub(super) fn measure(
     }
     list.retain(|item| {
         let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
-        keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
+        let is_step = item.reason == FaultReason::WaitingForProxies;
+        keys.is_empty()
+            || is_step
+            || names_any(item, keys)
+            || caused.contains(item)
+            || is_affected() && obstructs(item, keys)
     });
     // A MeshGateway is created before its instances, so that write must not fail.
     list.warnings.extend(list.items.extract_if(.., |item| item.reason == FaultReason::NoGatewayInstance));
@@ -60,6 +66,7 @@ pub(super) fn measure(
         online,
         offline: affected,
         disconnected_pods,
+        lost: BTreeSet::new(),
         outages,
         unapplied,
         warnings,
@@ -86,6 +93,20 @@ pub(super) fn measure_proxies(
     Impact { online, offline, unapplied, warnings, ..Impact::default() }
 }
 
+/// Finds the lost proxies in the sum of all replicas. `states` are from before and after their reports, so that a proxy is found even
+/// if a record has replaced its Dataplane meanwhile.
+pub(super) fn add_lost(sum: &mut Impact, states: [&store::State; 2]) {
+    for state in states {
+        let has_run = |it: &&ProxyName| state.get(&Key::new(registry::DATAPLANE_INSIGHT, &it.mesh, &it.name)).is_some();
+        sum.lost.extend(sum.offline.iter().filter(has_run).cloned());
+        for mesh in state.list_kind(registry::MESH).map(|mesh| &mesh.key.name) {
+            let mut recorded = state.record(&LostProxies::record(mesh)).unwrap_or_default();
+            recorded.prune(clock::now());
+            sum.lost.extend(recorded.0.keys().map(|name| ProxyName::new(mesh, name)));
+        }
+    }
+}
+
 /// Adds the report of another replica. A proxy is offline if it is connected to none.
 pub(super) fn add_replica(sum: &mut Impact, other: Impact) {
     sum.online = sum.online.saturating_add(other.online);
@@ -105,6 +126,7 @@ pub(super) fn add_zone(sum: &mut Impact, zone: &str, other: Impact) {
     let proxy_in_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
     sum.offline.extend(other.offline.into_iter().map(proxy_in_zone));
     sum.disconnected_pods.extend(other.disconnected_pods.into_iter().map(proxy_in_zone));
+    sum.lost.extend(other.lost.into_iter().map(proxy_in_zone));
     outages::add_zone(&mut sum.outages, zone, other.outages);
     sum.unapplied.extend(other.unapplied.into_iter().map(in_zone));
     sum.warnings.extend(other.warnings.into_iter().map(in_zone));
@@ -115,7 +137,7 @@ pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
     if sum.unfiltered && !keys.is_empty() {
         outages::narrow_to(&mut sum.outages, keys);
         sum.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
-        sum.warnings.retain(|item| names_any(item, keys));
+        sum.warnings.retain(|item| names_any(item, keys) || item.reason == FaultReason::WaitingForProxies);
     }
 }
 

@@ -1,14 +1,15 @@
 //! Marks the `Joining` endpoints of Kubernetes Services as `Ready`, once their sidecars have the port and callers accept their
-//! identities. The changes of protocols are acknowledged in the same way. The state is in the MeshService, so a new leader continues.
+//! identities. The state is in the MeshService, so a new leader continues.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::{accepted_id, best_match};
-use model::kinds::mesh_service::{EndpointState, MeshService, MeshServiceStatus, PodEndpoint, ServiceEndpoints};
+use model::kinds::mesh_service::{
+    EndpointState, MeshService, MeshServiceStatus, PodEndpoint, ProtocolChange, ServiceEndpoints,
+};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
 use model::{Key, Spec};
 use store::{Event, KindFilter, State, Txn};
@@ -20,25 +21,6 @@ use super::own::{Awaited, PropagationCollector};
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after the last acknowledgement, for Envoy's workers and for callers in other zones, which are not asked.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
-
-/// The Pods and ports of one service that wait for the proxies.
-struct Pending {
-    pods: BTreeSet<PodEndpoint>,
-    /// The section names of the ports whose protocol changes.
-    ports: BTreeSet<String>,
-}
-
-impl Pending {
-    fn read(state: &State, service: &Key) -> Self {
-        let changes = find_endpoints(state, service).into_iter().flat_map(|listed| &listed.protocol_changes);
-        let ports = changes.filter(|(_, change)| !change.acknowledged).map(|(section, _)| section.clone()).collect();
-        Self { pods: joining(state, service).cloned().collect(), ports }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.pods.is_empty() && self.ports.is_empty()
-    }
-}
 
 /// Runs until the store stops. Call it only while this replica is the leader.
 pub async fn admit_joining_endpoints(collector: &PropagationCollector) {
@@ -56,7 +38,7 @@ pub async fn admit_joining_endpoints(collector: &PropagationCollector) {
         };
         let state = collector.store.snapshot();
         for key in keys {
-            let pending = Pending::read(&state, &key);
+            let pending = BTreeSet::from_iter(joining(&state, &key).cloned());
             if !pending.is_empty() && waiting.insert(key.clone()) {
                 tasks.push(async move {
                     admit(collector, &key, &pending).await;
@@ -80,7 +62,7 @@ pub(super) async fn until_joined(collector: &PropagationCollector, awaited: &mut
     let mut changes = collector.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
     let mut state = collector.store.snapshot();
     loop {
-        let is_changing = |key: &Key| find_endpoints(&state, key).is_some_and(|it| !it.protocol_changes.is_empty());
+        let is_changing = |key: &Key| state.get(key).is_some_and(|it| ProtocolChange::list(it).is_some());
         services.retain(|key| joining(&state, key).next().is_some() || is_changing(key));
         if services.is_empty() || changes.next().await.is_none() {
             return;
@@ -104,19 +86,16 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
         .filter(|pod| pod.state == EndpointState::Joining)
 }
 
-async fn admit(collector: &PropagationCollector, key: &Key, pending: &Pending) {
+async fn admit(collector: &PropagationCollector, key: &Key, pending: &BTreeSet<PodEndpoint>) {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let zone = collector.site.zone().unwrap_or_default();
     let acknowledged = async {
         let mut changes = collector.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
-        let is_prepared = |state: &State| {
-            are_prepared(state, key, &pending.pods, zone) && have_http_inbounds(state, key, &pending.ports)
-        };
-        while changes.next().await.is_some() && !is_prepared(&collector.store.snapshot()) {}
+        while changes.next().await.is_some() && !are_prepared(&collector.store.snapshot(), key, pending, zone) {}
         collector.settle(JOIN_TIMEOUT).await
     };
     if timeout_at(deadline, acknowledged).await != Ok(true) {
-        tracing::warn!(service = %key, "new endpoints or protocols are used before all proxies are configured for them; see kumactl check");
+        tracing::warn!(service = %key, "new endpoints are used before all proxies are configured for them; see kumactl check");
     }
     sleep(JOIN_PAUSE).await;
     while let Some(txn) = mark_ready(&collector.store.snapshot(), key, pending) {
@@ -139,28 +118,13 @@ fn are_prepared(state: &State, key: &Key, pods: &BTreeSet<PodEndpoint>, zone: &s
     })
 }
 
-/// Whether the controllers have made the inbounds behind these ports HTTP.
-fn have_http_inbounds(state: &State, key: &Key, ports: &BTreeSet<String>) -> bool {
-    let Some(listed) = find_endpoints(state, key) else { return true };
-    ports.iter().flat_map(|section| listed.list_for_port(section)).all(|(pod, port)| {
-        let dataplane = state.spec::<Dataplane>(&Key::new(DATAPLANE, &key.mesh, &pod.name));
-        let mut inbounds = dataplane.into_iter().flat_map(Dataplane::inbounds);
-        inbounds.all(|inbound| inbound.port != u32::from(port) || inbound.parsed_protocol().is_http())
-    })
-}
-
 /// `None` if nothing of it waits any more.
-fn mark_ready(state: &State, key: &Key, pending: &Pending) -> Option<Txn> {
-    let current = Pending::read(state, key);
-    let is_done = current.pods.is_disjoint(&pending.pods) && current.ports.is_disjoint(&pending.ports);
-    let service = state.get(key).filter(|_| !is_done)?;
+fn mark_ready(state: &State, key: &Key, pending: &BTreeSet<PodEndpoint>) -> Option<Txn> {
+    let service = state.get(key).filter(|_| joining(state, key).any(|pod| pending.contains(pod)))?;
     let mut status = service.status::<MeshServiceStatus>()?.clone();
     let listed = status.endpoints.as_mut()?;
-    for pod in listed.pods.iter_mut().filter(|pod| pending.pods.contains(&**pod)) {
+    for pod in listed.pods.iter_mut().filter(|pod| pending.contains(&**pod)) {
         pod.state = EndpointState::Ready;
-    }
-    for (_, change) in listed.protocol_changes.iter_mut().filter(|(section, _)| pending.ports.contains(*section)) {
-        change.acknowledged = true;
     }
     Some(
         Txn::new()

@@ -7,4 +7,5 @@ pub(crate) mod outages;
 pub(crate) mod own;
 pub(crate) mod replicas;
 mod total;
+pub(crate) mod unsettled;
 pub(crate) mod zones;

@@ -16,6 +16,7 @@ use super::impact;
 use crate::ask::PeerClient;
 use crate::components::running::RunningControlPlane;
 use crate::faults::own::FaultCollector;
+use crate::propagation::unsettled;
 use crate::questions::filter::StatusFilter;
 use crate::questions::question::Question;
 use crate::written;
@@ -152,6 +153,14 @@ impl ReplicaPropagationQuestion {
             newest: store.snapshot().revision().0,
             ..Self::default()
         }
+    }
+
+    /// Asks for the last step of the transitions that have followed a write of these resources. Returns whether there are any.
+    pub(super) fn include_last_steps(&mut self, state: &State, keys: &[Key]) -> bool {
+        let steps = unsettled::list_last_steps(state, keys, Revision(self.revision.unwrap_or(u64::MAX)));
+        self.revision = steps.last().map(|(revision, _)| revision.0).or(self.revision);
+        self.resources.extend(steps.iter().map(|(_, record)| NamedResource::from(record)));
+        !steps.is_empty()
     }
 
     /// Answers when the proxies of this replica have answered, one has rejected something, or the wait is over.

@@ -5,12 +5,16 @@ use std::time::Duration;
 use api_types::PropagationTotal;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use store::Revision;
-use tokio::time::{Instant, timeout_at};
+use model::Key;
+use model::registry::{CONFIG, MESH_IDENTITY, MESH_SERVICE};
+use store::{KindFilter, Revision};
+use tokio::time::{Instant, timeout, timeout_at};
 
+use super::impact;
 use super::own::{Awaited, PropagationCollector, RETRY_PAUSE, ReplicaPropagationQuestion};
 use super::total::sum_replicas;
 use crate::components::running::RunningControlPlane;
+use crate::propagation::unsettled;
 use crate::questions::filter::StatusFilter;
 
 impl PropagationCollector {
@@ -18,7 +22,7 @@ impl PropagationCollector {
     /// happened in time.
     pub async fn settle(&self, wait: Duration) -> bool {
         let Some(running) = &self.running else { return true };
-        settle(self, &**running, &Awaited::Newest, wait).await
+        settle(self, &**running, ReplicaPropagationQuestion::new(&*self.store, &Awaited::Newest), wait).await.is_some()
     }
 }
 
@@ -30,21 +34,62 @@ pub(crate) async fn collect(
     wait: Duration,
     filter: Option<StatusFilter>,
 ) -> PropagationTotal {
+    let (keys, _) = awaited.resolve(&*collector.store);
     if !wait.is_zero() {
         // After a timeout the current state is reported.
-        settle(collector, running, awaited, wait).await;
+        drop(timeout(wait, settle_with_steps(collector, running, awaited, &keys, wait)).await);
     }
+    let before = collector.store.snapshot();
+    let unsettled = unsettled::list_subjects(&before, &collector.site, &keys);
     // All replicas are asked again at the same time, because proxies may have moved between them during the wait.
-    let question = ReplicaPropagationQuestion {
-        with_impact: true,
-        filter,
-        ..ReplicaPropagationQuestion::new(&*collector.store, awaited)
-    };
+    let mut question = ReplicaPropagationQuestion::new(&*collector.store, awaited);
+    if unsettled.is_empty() {
+        question.include_last_steps(&before, &keys);
+    }
+    question.with_impact = true;
+    question.filter = filter;
+    let is_about_all = *awaited == Awaited::Newest && question.filter.is_none();
     let current = Revision(question.newest);
     let for_others = add_position(collector, &question);
     let (others, own) =
         futures::join!(collector.peers.ask_replicas(&for_others), question.answer(&collector.faults, running));
-    sum_replicas(awaited.revision().unwrap_or(current), current, own, others)
+    let mut total = sum_replicas(awaited.revision().unwrap_or(current), current, own, others);
+    if is_about_all {
+        impact::add_lost(&mut total.impact, [&before, &collector.store.snapshot()]);
+    } else if !keys.is_empty() {
+        unsettled::add_to_report(&mut total, &before, &unsettled);
+    }
+    total
+}
+
+/// Waits for a write, and then for all steps of the transition that it has started.
+async fn settle_with_steps(
+    collector: &PropagationCollector,
+    running: &dyn RunningControlPlane,
+    awaited: &Awaited,
+    keys: &[Key],
+    wait: Duration,
+) {
+    let mut question = ReplicaPropagationQuestion::new(&*collector.store, awaited);
+    if settle(collector, running, question.clone(), wait).await != Some(Answers::Accepted) {
+        return;
+    }
+    let mut changes = collector.store.watch(None, KindFilter::Only(vec![CONFIG, MESH_IDENTITY, MESH_SERVICE]));
+    while !unsettled::list_subjects(&collector.store.snapshot(), &collector.site, keys).is_empty() {
+        if changes.next().await.is_none() {
+            return;
+        }
+    }
+    if question.include_last_steps(&collector.store.snapshot(), keys) {
+        settle(collector, running, question, wait).await;
+    }
+}
+
+/// What the proxies have answered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Answers {
+    Accepted,
+    Rejected,
 }
 
 /// The question for the other replicas, which may count their own revisions.
@@ -52,16 +97,15 @@ fn add_position(collector: &PropagationCollector, question: &ReplicaPropagationQ
     ReplicaPropagationQuestion { position: collector.store.position(), ..question.clone() }
 }
 
-/// Waits until the proxies of all replicas have answered, or one has rejected something. Returns whether that happened in
+/// Waits until the proxies of all replicas have answered, or one has rejected something. `None` if that does not happen in
 /// time. Replicas that do not answer are asked again.
 async fn settle(
     collector: &PropagationCollector,
     running: &dyn RunningControlPlane,
-    awaited: &Awaited,
+    mut question: ReplicaPropagationQuestion,
     wait: Duration,
-) -> bool {
+) -> Option<Answers> {
     let deadline = Instant::now() + wait;
-    let mut question = ReplicaPropagationQuestion::new(&*collector.store, awaited);
     let settled = async {
         loop {
             // Longer than the own deadline, so that a replica answers in time only if it is settled.
@@ -75,16 +119,16 @@ async fn settle(
             let mut all_answered = true;
             while let Some(report) = reports.next().await {
                 match report {
-                    Some(report) if !report.propagation.rejected.is_empty() => return,
+                    Some(report) if !report.propagation.rejected.is_empty() => return Answers::Rejected,
                     Some(_) => {}
                     None => all_answered = false,
                 }
             }
             if all_answered {
-                return;
+                return Answers::Accepted;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     };
-    timeout_at(deadline, settled).await.is_ok()
+    timeout_at(deadline, settled).await.ok()
 }

@@ -15,7 +15,7 @@ use store::State;
 
 use crate::faults::credentials;
 
-const REASONS: [FaultReason; 9] = [
+const REASONS: [FaultReason; 10] = [
     FaultReason::CaAboutToExpire,
     FaultReason::NoIdentity,
     FaultReason::IdentityNotReady,
@@ -25,6 +25,7 @@ const REASONS: [FaultReason; 9] = [
     FaultReason::LockedOut,
     FaultReason::CaRenewalFailed,
     FaultReason::WaitingForTrust,
+    FaultReason::WaitingForProxies,
 ];
 
 /// The credentials and trust domains of a mesh. `list` is from [`crate::FaultCollector::collect_faults`].

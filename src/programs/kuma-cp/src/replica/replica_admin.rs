@@ -14,6 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use model::kinds::dataplane::Registration;
 use model::labels::Site;
+use model::transition::{LostProxies, Transition};
 use model::{Key, Resource, registry};
 use raft::{
     AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
@@ -222,6 +223,10 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     }
     // A restore must not make the addresses of deleted services free again.
     if resource.key == controllers::vips::last_assigned_key() {
+        return true;
+    }
+    // These records describe the running proxies, which reach the restored resources step by step.
+    if Transition::find_any_mesh(&resource.key).or_else(|| LostProxies::find_mesh(&resource.key)).is_some() {
         return true;
     }
     // The instances of the backup may be gone, and the services of newer ones must keep their addresses.

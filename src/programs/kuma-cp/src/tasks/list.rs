@@ -104,9 +104,9 @@ fn start_leader_tasks(tasks: &Tasks, settings: &Settings, inputs: &TaskInputs) -
     tasks.on_leader("ACME", Arc::clone(status), |status, now| async move {
         acme::run(&*status.store, &status.site, &status.propagation, now.term).await;
     });
-    // Every 0.5 to 5 seconds while a stage of a new CA is pending.
-    tasks.on_leader("CA stages", status.propagation.clone(), |propagation, _| async move {
-        status::acknowledge_trusts(&propagation).await;
+    // Every 0.5 to 5 seconds while a step of a change of mTLS is pending.
+    tasks.on_leader("steps of changes", status.propagation.clone(), |propagation, _| async move {
+        status::acknowledge_steps(&propagation).await;
     });
     // Waits up to 10 seconds for the proxies when an endpoint joins.
     tasks.on_leader("joining endpoints", status.propagation.clone(), |propagation, _| async move {

@@ -259,6 +259,9 @@ pub(crate) struct WaitFlags {
     /// wait for the newest revision of the resources in this file
     #[arg(short = 'f', long)]
     pub(crate) file: Option<String>,
+    /// let changes of mTLS and protocols in the mesh continue without offline proxies and zones, whose calls may then fail
+    #[arg(long, conflicts_with = "revision")]
+    pub(crate) skip_unreachable: bool,
     /// maximum time to wait
     #[arg(long, default_value = "1m0s", value_parser = duration)]
     pub(crate) timeout: Duration,

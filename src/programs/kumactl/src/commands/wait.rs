@@ -45,8 +45,15 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
         }
         (None, None, None) => bail!("either --revision or --file is required"),
     };
+    for mesh in BTreeSet::from_iter(keys.iter().filter(|_| flags.skip_unreachable).filter_map(find_mesh)) {
+        super::rotate::skip_unreachable(mesh, client).await?;
+    }
     rollout::follow_changes_of(&keys, &expected, Some(flags.timeout), client).await?;
     for_resources(&keys, flags.timeout, client).await
+}
+
+fn find_mesh(key: &Key) -> Option<&str> {
+    Some(if key.kind == model::registry::MESH { &*key.name } else { &*key.mesh }).filter(|mesh| !mesh.is_empty())
 }
 
 /// The same for a revision.
@@ -205,6 +212,7 @@ fn judge(report: &PropagationTotal) -> Verdict {
     let Impact { online, offline, outages, unapplied, warnings, .. } = &report.impact;
     let offline_lines =
         || first_lines(offline.iter().map(|ProxyName { zone, mesh, name }| proxy_line(mesh, name, zone)));
+    let steps = Vec::from_iter(warnings.iter().filter(|it| it.reason == FaultReason::WaitingForProxies).cloned());
     match judge_delivery(report) {
         refused @ Verdict::Refused(_) => refused,
         // They wait for a new CA, which can take a while.
@@ -213,6 +221,9 @@ fn judge(report: &PropagationTotal) -> Verdict {
         }
         _ if !unapplied.is_empty() => {
             Verdict::Fault(format!("revision {revision} is not fully applied:\n{}", format_faults(unapplied)))
+        }
+        Verdict::NotYet(_) if !steps.is_empty() => {
+            Verdict::NotYet(format!("revision {revision} has not taken all its steps:\n{}", format_faults(&steps)))
         }
         Verdict::Everywhere(_) if !offline.is_empty() && *online == 0 => {
             Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", offline_lines()))

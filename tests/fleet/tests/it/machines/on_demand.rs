@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use super::{join, share_programs, standalone, token};
 
-const SERVICES: usize = 40;
+/// With two ports each, they are more than a proxy loads at once.
+const SERVICES: usize = 52;
 /// The exit code of `kumactl wait` for a change that a proxy has rejected.
 const REJECTED: i32 = 2;
 /// Speaks first, as MySQL does, and then echoes.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use prost::Message;
 
-use super::{FilterAction, OWN_NONCE, ServiceFilter};
+use super::{FilterAction, OWN_NONCE, ServiceFilter, UNPROVEN};
 use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::on_demand::resources::{Kind, ResourceKey};
 use crate::on_demand::withheld::PartState;
@@ -36,6 +36,7 @@ impl ServiceFilter {
         }
         for name in &request.unsubscribe {
             self.given.remove(&(kind, name.clone()));
+            self.stream.rejected.remove(&(kind, name.clone()));
             self.stop_waiting_for(&(kind, name.clone()));
         }
         request.unsubscribe.retain(|name| !self.withheld.has_part(&(kind, name.clone())));
@@ -50,7 +51,7 @@ impl ServiceFilter {
             // The control plane would answer a repeated subscription with the same resource.
             is_first
         });
-        self.send_own(kind, response.resources, response.removed);
+        self.send_withheld(kind, response.resources, response.removed);
     }
 
     fn read_answer(&mut self, request: &DiscoveryRequest) {
@@ -66,7 +67,9 @@ impl ServiceFilter {
                 self.passthrough.reject();
                 self.load_needed();
             }
-            (None, Some(why), true) => self.actions.push(FilterAction::Reconnect(why)),
+            (None, Some(why), true) if !request.nonce.ends_with(UNPROVEN) => {
+                self.actions.push(FilterAction::Reconnect(why))
+            }
             (None, ..) => {}
         }
     }
@@ -76,10 +79,11 @@ impl ServiceFilter {
         let rejected = &mut self.stream.rejected;
         if answer.error.is_some() {
             rejected.extend(resources);
-            self.actions.push(FilterAction::PauseLoads);
-        } else if resources.iter().filter(|resource| rejected.remove(resource)).count() > 0 && rejected.is_empty() {
-            self.actions.push(FilterAction::ResumeLoads);
+            self.withheld.fallbacks.keep_all();
+        } else {
+            resources.iter().for_each(|resource| _ = rejected.remove(resource));
         }
+        self.withheld.has_rejections = !rejected.is_empty();
     }
 
     /// Tells the control plane which parts the filter has begun or ceased to need.

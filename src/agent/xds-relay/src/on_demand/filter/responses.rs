@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use model::envoy::on_demand::is_service_in_mesh;
 use prost::Message;
 
 use super::{FilterAction, ServiceFilter};
@@ -64,6 +65,7 @@ impl ServiceFilter {
                 || !is_ready_with_endpoints(resource);
             if is_needed {
                 self.withheld.take_cluster(&name);
+                self.withheld.fallbacks.take(&(Kind::Cluster, name));
             } else {
                 self.withheld.insert_cluster(name, resource);
             }
@@ -72,6 +74,7 @@ impl ServiceFilter {
     }
 
     fn filter_listeners(&mut self, response: &mut DiscoveryResponse) {
+        self.forget_removed(response);
         for name in &response.removed {
             self.withheld.remove(Kind::Listener, name);
             self.passthrough.remove_address(name);
@@ -90,6 +93,22 @@ impl ServiceFilter {
         });
         response.resources.splice(..0, self.passthrough.take_update());
         self.has_unloaded_changed = true;
+    }
+
+    /// Forgets the use of the addresses that no service has after this response.
+    fn forget_removed(&mut self, response: &DiscoveryResponse) {
+        let mut freed = BTreeSet::from_iter(response.removed.iter().filter_map(|name| self.addresses.remove(name)));
+        for resource in &response.resources {
+            let name = ResourceId::read(resource).name;
+            if let Some(listener) = is_service_in_mesh(&name).then(|| ServiceListener::read(resource)).flatten() {
+                freed.extend(self.addresses.insert(name, listener.address));
+            }
+        }
+        self.addresses.values().for_each(|address| _ = freed.remove(address));
+        freed.retain(|address| self.used.remove(address));
+        if !freed.is_empty() {
+            self.actions.push(FilterAction::Forget(freed));
+        }
     }
 
     /// A removed listener of the same name may still drain, and must get changes of its parts.

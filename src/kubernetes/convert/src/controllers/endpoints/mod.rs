@@ -2,7 +2,6 @@
 
 pub(super) mod handover;
 pub(super) mod machines;
-pub(super) mod protocol_change;
 pub(super) mod slices;
 #[cfg(test)]
 mod tests;

@@ -123,6 +123,17 @@ impl IdentityRequirement {
         }
     }
 
+    /// The labels by which these proxies are selected.
+    pub fn list_selectors(&self) -> Vec<Labels> {
+        match self {
+            Self::None => Vec::new(),
+            Self::Selected(selected) => {
+                selected.0.iter().map(|it| it.match_labels.clone().unwrap_or_default()).collect()
+            }
+            Self::All => vec![Labels::new()],
+        }
+    }
+
     /// Whether a Dataplane needs an identity. A zone ingress needs none, because it only forwards encrypted connections.
     pub fn applies_to(&self, dataplane: &Resource) -> bool {
         let is_required = match self {

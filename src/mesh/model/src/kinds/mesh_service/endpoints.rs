@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::MeshServiceStatus;
+use super::{MeshServiceStatus, ProtocolChange};
 use crate::kinds::dataplane::Dataplane;
 use crate::kinds::proto_json::is_default;
 use crate::labels::MANAGED_BY;
@@ -27,17 +27,6 @@ pub struct ServiceEndpoints {
     /// because only that combination works with both the previous and the next protocol.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub protocol_changes: BTreeMap<String, ProtocolChange>,
-}
-
-/// A change of a port between TCP and HTTP.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct ProtocolChange {
-    /// The protocol of the inbounds during the change: `http`, `http2` or `grpc`.
-    pub inbound: String,
-    /// Whether the proxies have acknowledged the intermediate state, so that the change can be completed.
-    #[serde(skip_serializing_if = "is_default")]
-    pub acknowledged: bool,
 }
 
 /// A Pod of the Service's namespace, or a machine that the Service includes.

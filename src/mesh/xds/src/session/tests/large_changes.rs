@@ -149,7 +149,10 @@ fn a_listener_that_waits_no_longer_does_not_overtake_new_clusters() {
     session.offer(2, mesh("2", "1", &[entry(Cluster, "new", "1"), listener("new", "1", "new")]));
     assert_eq!(small_types(&mut session), []);
     session.stop_waiting();
-    assert_eq!(small_types(&mut session), [Cluster, Listener]);
+    let cluster = session.next_small_response().unwrap();
+    assert_eq!((cluster.ty, small_types(&mut session)), (Cluster, vec![]));
+    ack(&mut session, &cluster);
+    assert_eq!(small_types(&mut session), [Listener]);
 }
 
 #[test]

@@ -318,7 +318,7 @@ fn check_blame(net: &Net, history: &[(u64, Arc<ProxyConfig>)]) {
 }
 
 /// The proxy has all of `config` that it wants and did not refuse.
-fn check_has_newest(net: &Net, config: &ProxyConfig) {
+fn check_has_newest(net: &Net, config: &ProxyConfig, is_due: impl Fn(ResourceType) -> bool) {
     // A refusal of another version stands until the proxy answered what came instead.
     let is_wanted = |r: &&Rejection| config.get(r.ty, &r.name).is_some_and(|entry| entry.version == r.version);
     let rejected = net.session.rejections().filter(is_wanted);
@@ -327,7 +327,7 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
         let text = config.get(*ty, name).unwrap().resource.body.bytes().clone();
         assert!(is_bad(&String::from_utf8_lossy(&text)), "{ty:?} {name} {version} is held back for nothing");
     }
-    for (ty, of_envoy) in TYPES {
+    for (ty, of_envoy) in TYPES.into_iter().filter(|(ty, _)| is_due(*ty)) {
         let has = net.envoy.has(of_envoy);
         for entry in config.resources(ty).iter() {
             let name = &entry.resource.name;
@@ -342,7 +342,7 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
 
 /// What a proxy must run of `config` at the end: everything but what it refused, and nothing else.
 fn check_outcome(net: &Net, config: &ProxyConfig, revision: u64, has_bad: bool) {
-    check_has_newest(net, config);
+    check_has_newest(net, config, |_| true);
     // A listener waits for parts that no longer exist if its successor is rejected.
     let mut warming = net.envoy.warming();
     warming.retain(|name| !net.session.rejections().any(|it| it.ty == Listener && it.name == *name));
@@ -400,8 +400,8 @@ proptest! {
         history.push((revision + 1, Arc::clone(&config)));
         net.drain();
         if !last.has_bad() && net.session.answered().is_some() {
-            // Clusters that are slow keep nothing away from a proxy that asked for everything.
-            check_has_newest(&net, &config);
+            // Slow clusters keep back only what may lead to them.
+            check_has_newest(&net, &config, |ty| !(ty.is_part_of_listeners() && net.envoy.has_slow_clusters()));
         }
         while net.envoy.has_slow_clusters() {
             let requests = net.envoy.finish_slow_clusters();

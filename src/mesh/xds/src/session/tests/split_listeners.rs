@@ -51,18 +51,36 @@ fn parts_wait_for_their_clusters_and_are_never_removed() {
 }
 
 #[test]
-fn parts_wait_five_seconds_for_a_new_cluster_however_many_follow() {
-    for ty in [ExtensionConfig, Route] {
-        let mut session = subscribed(&config(&[(Cluster, "a", "1"), (ty, "part", "a")]));
-        for timeouts in 0..=10 {
-            let backend = if timeouts < 5 { "b" } else { "c" };
-            session.offer(2 + timeouts, config(&[(Cluster, backend, "1"), (ty, "part", backend)]));
-            let is_sent = responses(&mut session).iter().any(|response| response.ty == ty);
-            assert_eq!(is_sent, timeouts == 10, "{ty:?} after {timeouts} timeouts");
-            assert!(is_sent || session.waits_for_clusters());
+fn only_its_acknowledgement_releases_what_names_a_new_cluster() {
+    for ty in [ExtensionConfig, Route, Listener] {
+        let with = |backend| config(&[(Cluster, "old", "1"), (Cluster, "new", "1"), (ty, "part", backend)]);
+        let mut session = subscribed(&config(&[(Cluster, "old", "1"), (ty, "part", "to old")]));
+        session.offer(2, with("to new"));
+        let cluster = session.next_response().unwrap();
+        for _ in 0..1200 {
             session.stop_waiting();
+            assert_eq!(said(&mut session), [], "{ty:?}");
         }
+        session.offer(3, with("again to old"));
+        assert_eq!(accept_all(&mut session), [(ty, list(&["+part=again to old"]))]);
+        session.offer(4, with("to new"));
+        assert_eq!(said(&mut session), [], "{ty:?}");
+        ack(&mut session, &cluster);
+        assert_eq!(accept_all(&mut session), [(ty, list(&["+part=to new"]))]);
     }
+}
+
+#[test]
+fn a_route_waits_for_the_endpoints_of_a_cluster_that_has_given_up_on_them() {
+    let with = |endpoints, more: &[_]| config(&[&[(Cluster, "old", "1"), (Endpoint, "old", endpoints)], more].concat());
+    let mut session = subscribed(&with("1", &[(Route, "part", "to old")]));
+    session.offer(2, with("2", &[(Cluster, "new", "1"), (Endpoint, "new", "1"), (Route, "part", "to new")]));
+    let sent = responses(&mut session);
+    ask(&mut session, Endpoint, &["new"]);
+    ack(&mut session, &sent[0]);
+    assert_eq!(said(&mut session), []);
+    ack(&mut session, &sent[1]);
+    assert_eq!(said(&mut session), [(Endpoint, list(&["+new=1"])), (Route, list(&["+part=to new"]))]);
 }
 
 #[test]

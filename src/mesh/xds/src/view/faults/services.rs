@@ -12,14 +12,12 @@ use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
 use model::kinds::mesh_identity::{MeshIdentity, Provider};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
-use model::kinds::mesh_service::{EndpointState, GENERATOR, MeshService, MeshServiceStatus};
+use model::kinds::mesh_service::{EndpointState, MeshService, MeshServiceStatus, is_generated};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
-use model::labels::{GATEWAY, MANAGED_BY};
+use model::labels::GATEWAY;
 use model::spiffe::SpiffeId;
 use model::{Fault, Resource, sni};
 
-use crate::protocol::Protocol;
-use crate::view::destinations::protocol_or_tcp;
 use crate::view::endpoints::{ServiceInstances, find_listed_instance, secrets_of};
 use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
@@ -31,7 +29,6 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
         found.extend(instance_with_other_ports(view, service));
-        found.extend(instance_without_http(view, service));
         found.extend(pod_without_inbound(view, service));
         found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Fault::new(&service.key, reason, message));
@@ -49,7 +46,7 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
                 for (name, _) in secrets_of(spec).filter(|(name, takes)| view.secret_material(name, *takes).is_none()) {
                     report(MissingSecret, &format!("spec.tls: the Secret {name:?} does not exist or cannot be used"));
                 }
-                let has_egress = view.zone_egresses.iter().any(|egress| egress.spiffe_id.is_some());
+                let has_egress = view.zone_egresses.iter().any(|egress| !egress.spiffe_ids.is_empty());
                 let routes = view.policies.routes_to(&service.labels).filter(|route| route.spec.is_gateway_route);
                 let indirect =
                     routes.filter_map(|route| route.spec.target_ref.label(GATEWAY)).find(|it| !spec.is_direct_for(it));
@@ -85,8 +82,7 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
 /// A generated service has the ports of only one of its instances.
 fn instance_with_other_ports(view: &MeshView, service: &Destination) -> Option<Fault> {
     let Details::Service { selector, .. } = &service.details else { return None };
-    let resource =
-        view.resources.get(&service.key).filter(|it| service.is_local && it.label(MANAGED_BY) == Some(GENERATOR))?;
+    let resource = view.resources.get(&service.key).filter(|it| is_generated(it))?;
     let ports: Vec<_> = resource.spec::<MeshService>()?.ports.iter().map(|port| i64::from(port.port)).collect();
     let instance = view.selected_dataplanes(selector).into_iter().find(|instance| {
         let inbounds = instance.spec.inbounds();
@@ -98,25 +94,6 @@ fn instance_with_other_ports(view: &MeshView, service: &Destination) -> Option<F
         instance.name()
     );
     Some(Fault::new(&service.key, NoMatch, message))
-}
-
-/// Callers use HTTP/2 for an HTTP service. Only an HTTP inbound converts that for its application.
-fn instance_without_http(view: &MeshView, service: &Destination) -> Option<Fault> {
-    let Details::Service { selector, .. } = &service.details else { return None };
-    let is_generated = service.is_local && service.labels.get(MANAGED_BY).is_some_and(|by| by == GENERATOR);
-    let ports = service.ports.iter().filter(|port| is_generated && port.protocol == Protocol::Http);
-    let instance = ports.filter_map(|port| port.target.as_ref()).find_map(|target| {
-        view.selected_dataplanes(selector).into_iter().find(|instance| {
-            let mut inbounds = instance.spec.inbounds().iter();
-            inbounds.any(|inbound| inbound.is_target_port(target) && !protocol_or_tcp(&inbound.protocol).is_http())
-        })
-    })?;
-    let message = format!(
-        "calls to the instance {:?} fail, because the service has the protocol http and its inbound does not; give all \
-         instances of a workload the same protocol (--protocol of kuma-dp join)",
-        instance.name()
-    );
-    Some(Fault::new(&service.key, InvalidResource, message))
 }
 
 /// Reports a Pod that Kubernetes would call, and the mesh cannot. Headless services also list Pods that are still starting.

@@ -9,6 +9,7 @@ use model::registry::MESH_TRAFFIC_PERMISSION;
 use model::{Key, Resource};
 
 use super::Fold;
+use crate::view::fold::transition::MeshTransition;
 use crate::view::identities::{Trust, identity_of, trusted_cas};
 use crate::view::{MeshView, Touched};
 
@@ -62,6 +63,26 @@ impl Fold<'_> {
             self.touched = Touched::All;
         }
         self.view.invalid.extend(problem.map(|why| (key.clone(), why)));
+    }
+
+    /// Each proxy must acknowledge each step, so all are affected while one is in progress.
+    pub(super) fn refresh_transition(&mut self) {
+        let after = MeshTransition::read(&self.view);
+        if after == *self.view.transition {
+            return;
+        }
+        let before = std::mem::replace(&mut self.view.transition, Arc::new(after));
+        let after = &self.view.transition;
+        self.are_egresses_stale = true;
+        self.for_scopes.identities = true;
+        if before.is_in_progress() || after.is_in_progress() {
+            self.touched = Touched::All;
+        }
+        for entry in self.view.dataplanes.iter() {
+            if self.before.find_transition(entry) != self.view.find_transition(entry) {
+                self.touched.add(entry.name());
+            }
+        }
     }
 
     /// Reads the default permission again, because it does not apply to the proxies that the identities of users select.

@@ -145,12 +145,19 @@ impl MeshView {
     fn read_instance(&self, entry: &DataplaneEntry) -> Option<InstanceEntry> {
         // A proxy keeps its certificate while a better match is not ready.
         let identities = || self.identities().filter(|identity| selects(identity, &entry.labels));
-        if entry.spec.is_zone_proxy() || !identities().any(has_provider) {
+        let former = || self.transition.former_identities.iter().filter(|identity| selects(identity, &entry.labels));
+        let has_identity = identities().any(has_provider) || former().next().is_some();
+        if entry.spec.is_zone_proxy()
+            || !has_identity
+            || self.transition.is_called_with_mtls(&entry.labels) == Some(false)
+        {
             return None;
         }
         let address = entry.spec.address().parse().ok()?;
         let ports = self.find_meshed_ports(entry, address)?;
-        let ids = identities().filter_map(|it| accepted_id(it, &entry.resource, &entry.labels, &self.settings.zone));
+        let ids = identities()
+            .chain(former())
+            .filter_map(|it| accepted_id(it, &entry.resource, &entry.labels, &self.settings.zone));
         let instance = Arc::new(MeshedInstance { address, spiffe_ids: ids.collect(), ports });
         let creation_time = entry.resource.meta.creation_time;
         Some(InstanceEntry { hash: digest(&instance), shard: shard_of(address), creation_time, instance })

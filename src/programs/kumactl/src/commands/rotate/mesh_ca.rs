@@ -33,7 +33,7 @@ pub(crate) async fn follow_zone_rotation(
 ) -> Result<()> {
     if flags.skip_unreachable {
         let command = format!("kumactl rotate mesh-ca --mesh {mesh} --resume --skip-unreachable");
-        request(mesh, true, true, client)
+        skip_unreachable(mesh, client)
             .await
             .with_context(|| format!("the rotation waits for all proxies until you run `{command}`"))?;
     }
@@ -47,6 +47,11 @@ pub(crate) async fn follow_zone_rotation(
         }
     };
     follow_rotation(mesh, &MeshRotationStart { rotation, started: true }, flags, client, select_zone).await.map(drop)
+}
+
+/// Lets all steps of a mesh go on without the proxies and zones that cannot answer, for ten minutes.
+pub(crate) async fn skip_unreachable(mesh: &str, client: &Client) -> Result<()> {
+    request(mesh, true, true, client).await.map(drop)
 }
 
 async fn request(mesh: &str, resume: bool, skips: bool, client: &Client) -> Result<MeshRotationStart> {

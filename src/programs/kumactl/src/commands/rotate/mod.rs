@@ -5,5 +5,5 @@ mod mesh_ca;
 mod progress;
 mod run;
 
-pub(super) use mesh_ca::follow_zone_rotation;
+pub(super) use mesh_ca::{follow_zone_rotation, skip_unreachable};
 pub(crate) use run::run;

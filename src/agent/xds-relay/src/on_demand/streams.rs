@@ -7,15 +7,12 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use crate::on_demand::{FilterAction, ServiceFilter, ServiceLoader};
-use crate::socket::AdsCall;
+use super::filter::{FilterAction, ServiceFilter};
+use super::loader::ServiceLoader;
+use crate::codec::AdsCall;
 
-/// How long a load may delay other changes, and the end of a stream. Envoy waits as long for the endpoints of a cluster.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long loads wait at most for the control plane to replace a change that Envoy has rejected. It may have no replacement.
-const REJECTION_PAUSE: Duration = Duration::from_secs(10);
-/// How long loads still wait after Envoy has accepted a replacement. Those of other services come in further responses.
-const REPLACEMENT_PAUSE: Duration = Duration::from_secs(1);
+/// How long a load may delay the end of a stream. Envoy waits as long for the endpoints of a cluster.
+const END_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Opens a stream to the relay for each stream of Envoy. Runs as long as the socket.
 pub(crate) async fn filter_streams(
@@ -46,7 +43,6 @@ async fn filter_stream(
     filter.open_stream(&used.borrow_and_update());
     let mut end = None;
     let mut deadline = None;
-    let mut paused_until = None;
     loop {
         if let Some(addresses) = filter.take_unloaded() {
             loader.set_unloaded(addresses);
@@ -55,8 +51,7 @@ async fn filter_stream(
             match action {
                 FilterAction::ToEnvoy(response) => envoy.send(Ok(response)),
                 FilterAction::ToControlPlane(request) => drop(to_relay.unbounded_send(Ok(request))),
-                FilterAction::PauseLoads => paused_until = Some(Instant::now() + REJECTION_PAUSE),
-                FilterAction::ResumeLoads => paused_until = Some(Instant::now() + REPLACEMENT_PAUSE),
+                FilterAction::Forget(addresses) => loader.forget(&addresses),
                 FilterAction::Reconnect(why) => {
                     tracing::warn!("Envoy has rejected a service at its first use: {:.500}", model::printable(&why));
                     end = Some(Status::unavailable("Envoy has rejected a service at its first use"));
@@ -67,7 +62,7 @@ async fn filter_stream(
         if let Some(status) = end.take_if(|_| !filter.is_loading()) {
             return status;
         }
-        deadline = filter.is_loading().then(|| deadline.unwrap_or_else(|| Instant::now() + LOAD_TIMEOUT));
+        deadline = end.as_ref().map(|_| deadline.unwrap_or_else(|| Instant::now() + END_TIMEOUT));
         tokio::select! {
             request = envoy.requests.next() => match request {
                 Some(Ok(request)) => filter.read_request(request),
@@ -78,12 +73,8 @@ async fn filter_stream(
                 Some(Err(status)) => end = Some(status),
                 None => end = Some(Status::unavailable("kuma-dp is stopping")),
             },
-            () = sleep_until(paused_until.unwrap_or_else(Instant::now)), if paused_until.is_some() => paused_until = None,
-            _ = used.changed(), if paused_until.is_none() => filter.mark_used(&used.borrow_and_update()),
-            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                filter.stop_waiting();
-                deadline = deadline.filter(|_| end.is_some());
-            }
+            _ = used.changed() => filter.mark_used(&used.borrow_and_update()),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => filter.stop_waiting(),
         }
     }
 }
