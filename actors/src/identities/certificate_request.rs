@@ -143,10 +143,11 @@ fn find_previous<'a>(
     (is_granted && mesh_identity::has_condition(previous, "Ready")).then_some(previous)
 }
 
-/// Whether the terms in use have an identity for the proxy that is gone.
+/// Whether the terms in use have an identity for the proxy that is gone, or was created again and is not ready.
 fn uses_deleted(state: &State, dataplane: &Resource, used: &Terms, zone: &str) -> bool {
-    let list_stored =
-        || state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh).filter_map(|it| IdentityTerms::read(it, zone));
+    let list_ready =
+        || state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh).filter(|it| mesh_identity::has_condition(it, "Ready"));
+    let list_stored = || list_ready().filter_map(|it| IdentityTerms::read(it, zone));
     let mut own = used.identities.iter().filter(|it| it.selects(&dataplane.meta.labels));
     own.any(|own| !list_stored().any(|stored| stored.issues_like(own)))
 }

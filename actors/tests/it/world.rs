@@ -14,6 +14,7 @@ use envoy_types::pb::google::protobuf::{Struct, Value};
 use envoy_types::pb::google::rpc;
 use model::kinds::dataplane::Presence;
 use model::registry::{self, DATAPLANE, MESH, MESH_SERVICE};
+use model::transition::Transition;
 use model::{Key, Kind, Labels};
 use prost::Message;
 use serde_json::json;
@@ -140,10 +141,14 @@ impl World {
         self.store.snapshot().get(&Key::new(kind, "default", name)).is_some()
     }
 
-    /// Runs the controllers until the handle is dropped.
+    /// Runs the controllers until the handle is dropped. The steps of a transition count as acknowledged at once.
     pub(crate) fn run_controllers(&self, settings: controllers::ControllerSettings) -> AbortOnDropHandle<()> {
         let term = self.store.leadership().borrow().term;
-        AbortOnDropHandle::new(tokio::spawn(controllers::run(self.store.clone(), settings, Default::default(), term)))
+        let store = self.store.clone();
+        let running = controllers::run(store.clone(), settings, Default::default(), term);
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            tokio::join!(running, acknowledge_steps(&*store));
+        }))
     }
 
     /// Waits until the state of the store satisfies `condition`.
@@ -399,5 +404,20 @@ impl Proxy {
     pub(crate) async fn claim(&mut self, node: Node) {
         self.node = Some(node);
         self.ask(ResourceType::Listener, &[]).await;
+    }
+}
+
+async fn acknowledge_steps(store: &dyn Store) {
+    let record = Transition::record("default", false);
+    let mut changes = store.watch(None, store::KindFilter::All);
+    while changes.next().await.is_some() {
+        let state = store.snapshot();
+        let waiting = state.record(&record).filter(|it| it.find_step().is_some() && !it.is_acknowledged);
+        if let Some((waiting, stored)) = waiting.zip(state.get(&record.key())) {
+            let spec = record.encode(&Transition { is_acknowledged: true, ..waiting }).unwrap();
+            let txn = Txn::new().require_version(record.key(), stored.meta.version);
+            // After a conflict, the newer version follows.
+            drop(store.commit(txn.put(record.key(), Labels::new(), spec)).await);
+        }
     }
 }

@@ -153,7 +153,9 @@ impl Session {
         let former = self.offer.take();
         let may_wait = match former {
             None => self.type_state(Endpoint).asked_for(),
-            Some(_) => [self.type_state(Cluster).in_flight().upserted(), self.type_state(Endpoint).unsent()].concat(),
+            Some(_) => {
+                [self.type_state(Cluster).in_flight().upserted(), self.type_state(Endpoint).list_lacking()].concat()
+            }
         };
         let nothing = TypeConfig::default();
         let span = RevisionRange { after: former.as_ref().map_or(0, |offer| offer.revision), upto: next.revision };

@@ -88,11 +88,12 @@ async fn changes_of_mtls_wait_for_a_caller_whose_agent_is_stalled_and_fail_no_re
         let waits = |faults: &Value| faults["warnings"].to_string().contains("WaitingForProxies");
         for change in [versions("TLS12"), versions("TLS13"), off, on] {
             world.client.process().signal(Signal::SIGSTOP)?;
-            world.control_plane.post("/apply", &change).await?;
+            let report = world.control_plane.post("/apply", &change).await?;
             world.control_plane.until("/faults", SOON, waits).await?;
             expect(&kumactl, &["wait", "mesh", "default", "--timeout=3s"], &Value::Null, 3, "proxy client-1").await?;
             world.client.process().signal(Signal::SIGCONT)?;
-            world.control_plane.until("/faults", SOON, |faults| !waits(faults)).await?;
+            let progress = format!("/propagation?revision={}&wait=5s", report["revision"]);
+            world.control_plane.until(&progress, SOON, |it| it["folded"] == true).await?;
         }
         world.client.call_until(SOON, |_, body| body.contains("saw spiffe://")).await.map(drop)
     };

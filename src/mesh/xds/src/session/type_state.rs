@@ -298,9 +298,9 @@ impl TypeState {
         names
     }
 
-    /// The names of resources that the proxy lacks or has in an old version, and of those that it must remove.
-    pub(super) fn unsent(&self) -> Vec<Arc<str>> {
-        self.known.differences().keys().cloned().collect()
+    /// The names of the unsent resources of which the proxy has no usable version.
+    pub(super) fn list_lacking(&self) -> Vec<Arc<str>> {
+        self.known.differences().keys().filter(|name| self.version(name).is_none()).cloned().collect()
     }
 
     /// Tells the proxy that a resource does not exist, even if it was never sent; `false` when the proxy did not

@@ -43,9 +43,7 @@ pub(crate) async fn collect(
     let unsettled = unsettled::list_subjects(&before, &collector.site, &keys);
     // All replicas are asked again at the same time, because proxies may have moved between them during the wait.
     let mut question = ReplicaPropagationQuestion::new(&*collector.store, awaited);
-    if unsettled.is_empty() {
-        question.include_last_steps(&before, &keys);
-    }
+    let had_steps = unsettled.is_empty() && question.include_last_steps(&before, &keys);
     question.with_impact = true;
     question.filter = filter;
     let is_about_all = *awaited == Awaited::Newest && question.filter.is_none();
@@ -54,6 +52,12 @@ pub(crate) async fn collect(
     let (others, own) =
         futures::join!(collector.peers.ask_replicas(&for_others), question.answer(&collector.faults, running));
     let mut total = sum_replicas(awaited.revision().unwrap_or(current), current, own, others);
+    if had_steps {
+        // The last step alone may have changed nothing for the proxies that the earlier ones have changed.
+        let finished_earlier = total.impact.online.saturating_sub(total.propagation.concerned);
+        total.propagation.concerned += finished_earlier;
+        total.propagation.acknowledged += finished_earlier;
+    }
     if is_about_all {
         impact::add_lost(&mut total.impact, [&before, &collector.store.snapshot()]);
     } else if !keys.is_empty() {

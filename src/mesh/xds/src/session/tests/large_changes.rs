@@ -189,3 +189,15 @@ fn endpoints_wait_for_their_cluster_if_the_old_one_selects_by_labels() {
         }
     }
 }
+
+#[test]
+fn the_endpoints_of_a_replaced_backend_stay_while_its_listener_waits() {
+    let with = |backend, port| {
+        with_entries(vec![entry(Cluster, backend, "1"), entry(Endpoint, backend, "1"), listener("web", backend, port)])
+    };
+    let mut session = settled(&with("former", "80"), &["former"]);
+    session.offer(2, with("next", "80"));
+    assert_eq!(said(&mut session), [(Cluster, list(&["+next=1"]))]);
+    session.offer(3, with("next", "81"));
+    assert_eq!(said(&mut session), []);
+}
