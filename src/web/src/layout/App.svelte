@@ -43,7 +43,8 @@
       <StaleBanner />
       <div class="page stack">
         {#if started.data}
-          {#key `${session.mesh}/${route.path}`}<CurrentPage />{/key}
+          <!-- Not `session.mesh`: it changes when a mesh is deleted, which would cancel a write in an open dialog. -->
+          {#key `${route.get("mesh")}/${route.path}`}<CurrentPage />{/key}
         {:else}
           <h1 class="sr-only">Kuma</h1>
           <Loaded query={started}>{""}</Loaded>

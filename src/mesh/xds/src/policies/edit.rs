@@ -27,7 +27,7 @@ use crate::resource_set::{Origin, ResourceSet};
 /// Maximum length of a socket path without its suffix, in bytes. kuma-dp truncates longer ones in the same way.
 pub(super) const SOCKET_PATH_LEN_MAX: usize = 98;
 
-/// What a proxy with a certificate accepts beyond its policies, for the sake of late peers. The default is nothing.
+/// The handshakes that a proxy with a certificate accepts beyond its policies, for the sake of late peers. The default is nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ProxyTransition {
     /// Whether its inbounds accept plaintext.
@@ -48,7 +48,7 @@ pub struct ProxyTraits<'a> {
     pub zone: &'a str,
     /// The identity; without one the proxy uses plaintext.
     pub identity: Option<&'a TlsIdentity>,
-    /// What it accepts beyond its policies while mTLS changes.
+    /// The handshakes that it accepts beyond its policies while mTLS changes.
     pub transition: &'a ProxyTransition,
     /// TLS versions and ciphers for connections in the mesh, if a MeshTLS sets them for the inbounds.
     pub upstream_tls: Option<&'a TlsParameters>,

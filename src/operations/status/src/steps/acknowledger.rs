@@ -16,7 +16,7 @@ use model::{Change, Fault, FaultReason, Key, Resource};
 use store::{Event, KindFilter, Revision, State, Txn};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::late_proxies::{LateProxies, describe_for_mesh};
+use super::late_proxies::{LateProxies, describe_for_wait};
 use super::protocol::ProtocolWait;
 use super::transition::TransitionWait;
 use super::trust::TrustWait;
@@ -153,10 +153,13 @@ async fn ask(collector: &PropagationCollector, state: &State, pending: &mut [Pen
                 (wait.describe(state, (&collector.site, mesh), obstacles, since.elapsed(), skip))
                     .map(|message| Fault::new(&Key::global(MESH, mesh), FaultReason::WaitingForProxies, message))
             }
-            Subject::Protocol(protocol) => describe_for_mesh(obstacles, since.elapsed(), mesh, skip).map(|who| {
-                let message = format!("{}; {who}", protocol.describe_step());
-                Fault::new(&resource.key, FaultReason::WaitingForProxies, message)
-            }),
+            Subject::Protocol(protocol) => {
+                let service = format!("meshservice {} -m {mesh}", resource.key.name);
+                describe_for_wait(obstacles, since.elapsed(), &service, skip).map(|who| {
+                    let message = format!("{}; {who}", protocol.describe_step());
+                    Fault::new(&resource.key, FaultReason::WaitingForProxies, message)
+                })
+            }
         };
         match fault {
             Some(fault) => waits.push(fault),

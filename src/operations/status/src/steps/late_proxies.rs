@@ -104,15 +104,17 @@ pub(super) fn describe(mut obstacles: Vec<Obstacle>, age: Duration, skip_command
     (!obstacles.is_empty()).then(|| format!("waiting for {names}{advice}"))
 }
 
-/// The same for the steps that `kumactl wait` skips.
-pub(super) fn describe_for_mesh(
+/// The same for the steps that `kumactl wait` skips. `subject` are its arguments for the resource that waits.
+pub(super) fn describe_for_wait(
     obstacles: Vec<Obstacle>,
     age: Duration,
-    mesh: &str,
+    subject: &str,
     skip: StageSkip,
 ) -> Option<String> {
-    let command = format!("kumactl wait mesh {mesh} --skip-unreachable");
-    describe(obstacles, age, (skip == StageSkip::Nobody).then_some(&command))
+    match skip {
+        StageSkip::Nobody => describe(obstacles, age, Some(&format!("kumactl wait {subject} --skip-unreachable"))),
+        _ => describe(obstacles, age, None).map(|who| format!("{who}. As requested, unreachable ones will be skipped")),
+    }
 }
 
 /// The proxies of a mesh that may not run the newest configuration. Those of a replica that did not answer count as offline.

@@ -9,7 +9,7 @@ use model::labels::Site;
 use model::transition::{Transition, TransitionStep};
 use store::State;
 
-use super::late_proxies::{Audience, GRACE_PERIOD, Obstacle, describe, describe_for_mesh};
+use super::late_proxies::{Audience, GRACE_PERIOD, Obstacle, describe, describe_for_wait};
 use crate::propagation::unsettled::describe_step;
 
 /// How long late proxies may delay a change between plaintext and mTLS. Until it ends, ports accept plaintext that should not, or new
@@ -64,7 +64,7 @@ impl TransitionWait {
             let text = "the global control plane to confirm this for all zones (run kumactl check there)".to_owned();
             obstacles.push(Obstacle { text, can_skip: true });
         }
-        let who = describe_for_mesh(obstacles, age, mesh, requested)?;
+        let who = describe_for_wait(obstacles, age, &format!("mesh {mesh}"), requested)?;
         Some(format!("{}; {who}", describe_step(&self.transition)))
     }
 

@@ -47,6 +47,9 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
     };
     for mesh in BTreeSet::from_iter(keys.iter().filter(|_| flags.skip_unreachable).filter_map(find_mesh)) {
         super::rotate::skip_unreachable(mesh, client).await?;
+        eprintln!(
+            "For ten minutes, changes in mesh {mesh} continue without proxies that are offline or stop answering."
+        );
     }
     rollout::follow_changes_of(&keys, &expected, Some(flags.timeout), client).await?;
     for_resources(&keys, flags.timeout, client).await
