@@ -17,11 +17,17 @@ pub(crate) struct Sidecar {
     pub(crate) envoy: Envoy,
     /// All versions that have arrived, by type, version and name.
     received: BTreeMap<(Type, u64), BTreeMap<Arc<str>, Decoded>>,
+    /// The versions of a cluster and of its last endpoints, if these were removed. Envoy keeps the hosts of a warm cluster then.
+    kept_endpoints: BTreeMap<String, (u64, u64)>,
 }
 
 impl Sidecar {
     pub(crate) fn new() -> Self {
-        Self { envoy: Envoy::new().with_runtime(xds::names::GRANTS), received: BTreeMap::new() }
+        Self {
+            envoy: Envoy::new().with_runtime(xds::names::GRANTS),
+            received: BTreeMap::new(),
+            kept_endpoints: BTreeMap::new(),
+        }
     }
 
     /// Applies a response, and returns the requests that follow from it.
@@ -34,6 +40,10 @@ impl Sidecar {
             let decoded = Decoded::decode(ty, &resource.resource.unwrap_or_default().value)?;
             resources.push(XdsResource { name: Arc::clone(&name), version, content: Arc::new(decoded.to_content()) });
             self.received.entry((ty, version)).or_default().insert(name, decoded);
+        }
+        for name in response.removed_resources.iter().filter(|_| ty == Type::Endpoint) {
+            let [cluster, endpoints] = [Type::Cluster, Type::Endpoint].map(|ty| self.envoy.version_in_use(ty, name));
+            self.kept_endpoints.extend(cluster.zip(endpoints).map(|versions| (name.clone(), versions)));
         }
         let removed = response.removed_resources.into_iter().map(Arc::from).collect();
         let requests = self.envoy.receive(&Response { ty, nonce: response.nonce, resources, removed });
@@ -81,7 +91,10 @@ impl Sidecar {
 
     /// The TLS context and the endpoints of a cluster.
     pub(crate) fn find_cluster(&self, name: &str) -> Option<(Option<&TlsContext>, &[SocketAddr])> {
-        match (self.find(Type::Cluster, name)?, self.find(Type::Endpoint, name)?) {
+        let in_use = self.envoy.version_in_use(Type::Cluster, name);
+        let kept = self.kept_endpoints.get(name).filter(|(cluster, _)| Some(*cluster) == in_use);
+        let find_kept = || self.received.get(&(Type::Endpoint, kept?.1))?.get(name);
+        match (self.find(Type::Cluster, name)?, self.find(Type::Endpoint, name).or_else(find_kept)?) {
             (Decoded::Cluster { tls, .. }, Decoded::Endpoints(endpoints)) => Some((tls.as_ref(), endpoints)),
             _ => None,
         }

@@ -99,7 +99,7 @@ struct Offer {
     revision: u64,
     /// What is sent: `intended`, with `trials` instead of their listeners.
     config: Arc<ProxyConfig>,
-    /// `generated`, with the runtime keys that are retained and the routes that renew connections.
+    /// `generated`, with the runtime keys and endpoints that are retained, and the routes that renew connections.
     intended: Arc<ProxyConfig>,
     generated: Arc<ProxyConfig>,
     trials: Arc<Trials>,
@@ -146,6 +146,7 @@ impl Session {
     pub fn offer(&mut self, revision: u64, config: Arc<ProxyConfig>) {
         let with_grants = self.with_revoked_grants(Arc::clone(&config));
         let intended = self.with_renewals(with_grants);
+        let intended = self.with_warming_endpoints(intended);
         self.replace_offer(self.build_offer(revision, intended, config));
     }
 

@@ -1,14 +1,31 @@
 //! How endpoints follow their clusters.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{DeltaRequest, Offer, Session};
-use crate::proxy_config::ContentHash;
 use crate::proxy_config::ResourceType::{Cluster, Endpoint};
+use crate::proxy_config::{ContentHash, ProxyConfig, ProxyResource, TypeConfig};
 use crate::wire_format::selects_by_labels;
 
 impl Session {
+    /// The next configuration with the endpoints of the removed clusters whose last update is unanswered. That update would otherwise
+    /// end its warming without endpoints, and replace a cluster that the previous routes still use.
+    pub(super) fn with_warming_endpoints(&mut self, config: Arc<ProxyConfig>) -> Arc<ProxyConfig> {
+        let Some(former) = self.offer.clone() else { return config };
+        let wanted = config.resources(Endpoint);
+        let clusters = self.type_state(Cluster).in_flight();
+        let new = BTreeSet::from_iter(clusters.list_new());
+        let removed = clusters.upserted().into_iter().filter(|name| !new.contains(name) && wanted.get(name).is_none());
+        let kept = Vec::from_iter(removed.filter_map(|name| former.resources(Endpoint).get(&name)));
+        if kept.is_empty() {
+            return config;
+        }
+        let all = TypeConfig::from_iter(wanted.iter().chain(kept).map(ProxyResource::versioned));
+        Arc::new(config.with(Endpoint, all.with_values(wanted.values())))
+    }
+
     /// A cluster warms until its endpoints arrive. If there are none, the proxy is told that they do not exist. In
     /// that case the cluster should be removed too, but the proxy may not have reported it: Envoy omits a cluster if
     /// it rejected others in the same response.

@@ -201,3 +201,13 @@ fn the_endpoints_of_a_replaced_backend_stay_while_its_listener_waits() {
     session.offer(3, with("next", "81"));
     assert_eq!(said(&mut session), []);
 }
+
+#[test]
+fn a_removed_cluster_whose_update_is_on_its_way_warms_with_its_endpoints() {
+    let mut session = settled(&config(&[(Cluster, "a", "1"), (Endpoint, "a", "1")]), &["a"]);
+    session.offer(2, config(&[(Cluster, "a", "2"), (Endpoint, "a", "1")]));
+    assert_eq!(said(&mut session), [(Cluster, list(&["+a=2"])), (Endpoint, list(&["+a=1"]))]);
+    session.offer(3, config(&[]));
+    ask(&mut session, Endpoint, &["a"]);
+    assert!(said(&mut session).iter().all(|(ty, words)| *ty != Endpoint || *words == list(&["+a=1"])));
+}
