@@ -113,10 +113,12 @@ install_conda_tools() {
 install_tools() {
     deploy/sandbox/fetch-envoy.sh "$target/debug" && install_conda_tools "${conda_packages[@]}" || return
     [ $mode != short ] || return 0
-    install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools nftables openssl pebble \
-        procps python3-aiohttp python3-grpcio python3-websockets strace ufw &&
+    install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libc-ares2 libevent-2.1-7 libnss3-tools \
+        nftables openssl pebble procps python3-aiohttp python3-grpcio python3-websockets strace ufw &&
         unpack_program prometheus /usr/bin/promtool && unpack_program nginx /usr/sbin/nginx &&
-        unpack_program prometheus-alertmanager /usr/bin/prometheus-alertmanager /usr/share/prometheus/alertmanager
+        unpack_program pgbouncer /usr/sbin/pgbouncer &&
+        unpack_program prometheus-alertmanager /usr/bin/prometheus-alertmanager /usr/share/prometheus/alertmanager || return
+    [ $mode != all ] || go -C tests/e2e/collector build -o "$target/tools/bin/otlp-receiver" .
 }
 
 # The tests are built first, because Cargo may have to download crates.
@@ -174,6 +176,7 @@ test_packages() {
 
 run_fleets() {
     tests/isolate.sh "$target/debug/load" run --proxies 200 --services 20 --quiet-seconds 2 >"$target/fleet.md" &&
+        tests/isolate.sh "$target/debug/load" growth --services 4 --permitted 2 >"$target/growth.md" &&
         tests/isolate.sh "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 

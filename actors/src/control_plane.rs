@@ -220,9 +220,9 @@ impl ControlPlane {
         published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
     }
 
-    /// Reports which of the proxies connected to this process have applied `revision`.
-    pub fn propagation(&self, revision: Revision) -> Propagation {
-        self.ask(RevisionQuery::Exactly(revision))
+    /// Reports which of the proxies connected to this process have applied these revisions, which are in ascending order.
+    pub fn propagation(&self, revisions: &[Revision]) -> Propagation {
+        self.ask(RevisionQuery::Exactly(revisions))
     }
 
     /// Reports which of the proxies connected to this process have applied the newest revision.
@@ -230,7 +230,7 @@ impl ControlPlane {
         self.ask(RevisionQuery::UpTo(self.shared.store.snapshot().revision()))
     }
 
-    fn ask(&self, query: RevisionQuery) -> Propagation {
+    fn ask(&self, query: RevisionQuery<'_>) -> Propagation {
         let state = self.shared.store.snapshot();
         let mut total = Propagation { folded: state.revision() >= query.revision(), ..Propagation::default() };
         for mesh in state.list_kind(MESH) {
@@ -239,12 +239,12 @@ impl ControlPlane {
         total
     }
 
-    /// Waits until all connected proxies affected by `revision` have ACKed or NACKed that revision, or until one proxy has
-    /// rejected a resource of that revision. `None` means the newest revision. This method does not poll: each answer from a
-    /// proxy wakes it.
-    pub async fn settled(&self, revision: Option<Revision>) {
+    /// Waits until all connected proxies affected by `revisions` have ACKed or NACKed them, or until one proxy has rejected a
+    /// resource of one. They are in ascending order, and `None` means the newest revision. This method does not poll: each answer
+    /// from a proxy wakes it.
+    pub async fn settled(&self, revisions: Option<&[Revision]>) {
         let store = &self.shared.store;
-        let query = revision.map_or_else(|| RevisionQuery::UpTo(store.snapshot().revision()), RevisionQuery::Exactly);
+        let query = revisions.map_or_else(|| RevisionQuery::UpTo(store.snapshot().revision()), RevisionQuery::Exactly);
         let mut feed = store.watch(None, KindFilter::All);
         while store.snapshot().revision() < query.revision() {
             if feed.next().await.is_none() {

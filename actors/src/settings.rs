@@ -20,6 +20,8 @@ pub struct ActorSettings {
     /// Identifier of this process, shown to proxies and in insights.
     pub instance_id: Arc<str>,
     pub zone: Arc<str>,
+    /// Whether the zone has no global control plane.
+    pub is_standalone: bool,
     /// Whether proxies run in Kubernetes pods. This determines the labels of resources and the default SPIFFE path.
     pub kubernetes: bool,
     /// Source addresses that count as internal.
@@ -83,6 +85,7 @@ impl ActorSettings {
         Self {
             instance_id: "kuma-cp".into(),
             zone: view.zone,
+            is_standalone: view.is_standalone,
             kubernetes: view.kubernetes,
             internal_addresses: view.internal_addresses,
             virtual_ranges: view.virtual_ranges,

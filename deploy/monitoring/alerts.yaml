@@ -34,6 +34,36 @@ groups:
           summary: "No replica of {{ $labels.zone }} has evaluated its findings for five minutes."
           runbook: docs/operate/paged.md#kumafindingsstale
 
+  # KumaError pages for the same calls, so these are warnings.
+  - name: kuma-calls
+    rules:
+      # Only a server sees that it has denied a TCP connection, or that its application has not taken one.
+      - alert: KumaCallsFail
+        expr: |
+          sum by (zone, mesh, service, port, cause) (rate(mesh_call_errors_total{job="kuma-control-plane", cause!="client error"}[5m]))
+            / ignoring (cause) group_left sum by (zone, mesh, service, port) (rate(mesh_calls_total{job="kuma-control-plane"}[5m])) > 0.05
+          or sum by (zone, mesh, service, port, cause) (rate(mesh_served_call_errors_total{job="kuma-control-plane", cause=~"denied|application down"}[5m]))
+            / ignoring (cause) group_left sum by (zone, mesh, service, port) (rate(mesh_served_calls_total{job="kuma-control-plane"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 5% of the calls to {{ $labels.service }}:{{ $labels.port }} in {{ $labels.zone }} fail: {{ $labels.cause }}."
+          runbook: docs/operate/paged.md#kumacallsfail
+
+      # It needs no control plane, and also covers the proxies of Kuma.
+      - alert: KumaWorkloadErrors
+        expr: |
+          sum by (zone, mesh, kuma_workload) (
+            rate(envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"self_inbound_.*", envoy_response_code_class="5"}[5m])
+            or rate(envoy_cluster_grpc_failure{job="kuma-dataplanes", envoy_cluster_name=~"self_inbound_.*"}[5m]))
+          / sum by (zone, mesh, kuma_workload) (
+            rate(envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"self_inbound_.*"}[5m])) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 25% of the answers of {{ $labels.kuma_workload }} in {{ $labels.zone }} are errors."
+          runbook: docs/operate/paged.md#kumaworkloaderrors
+
   - name: kuma-control-plane
     rules:
       - alert: KumaControlPlaneDown

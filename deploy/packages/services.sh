@@ -60,6 +60,15 @@ reload_proxies() {
     done
 }
 
+# Checks the file of the running control plane, with its variables. The new release may refuse what the old one took.
+validate_settings() {
+    file=$(property ExecStart | sed -nE 's/.* (--config-file[ =]|-c )([^ ]+) .*/\2/p')
+    variables=/proc/$(property MainPID)/environ
+    [ -n "$file" ] && [ -r "$variables" ] || return 0
+    { grep -z ^KUMA_ "$variables" || true; printf '%s\0' "$tree/bin/kuma-cp" validate --config-file "$file"; } |
+        (cd "${variables%/*}/cwd" && xargs -0 env >/dev/null)
+}
+
 restart_control_plane() {
     is_our_control_plane || return 0
     case $(property ActiveState) in
@@ -67,6 +76,9 @@ restart_control_plane() {
     esac
     action=restart
     [ "$(readlink "/proc/$(property MainPID)/exe")" != "$(realpath "$tree/bin/kuma-cp")" ] || action=start
+    [ $action = start ] || validate_settings ||
+        fail "Error: the release is installed, but refuses the settings. The previous kuma-cp keeps running." \
+            "Correct them, and repeat this command."
     echo "Waiting until kuma-cp runs this release."
     # The stop takes at most 90 s. A failure keeps automation from going on to the next replica.
     timeout 180 systemctl $action kuma-cp ||

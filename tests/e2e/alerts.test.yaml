@@ -13,6 +13,30 @@ tests:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaError"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaError"})', exp_samples: [{labels: "{}", value: 1}]}
 
+  - name: KumaCallsFail
+    interval: 1m
+    input_series:
+      - series: mesh_calls_total{job="kuma-control-plane", zone="east", service="db", caller="web"}
+        values: 0+100x60
+      - series: mesh_call_errors_total{job="kuma-control-plane", zone="east", service="db", caller="web", cause="client error"}
+        values: 0+50x60
+      - series: mesh_call_errors_total{job="kuma-control-plane", zone="east", service="db", caller="web", cause="timeout"}
+        values: 0+1x29 30+10x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCallsFail"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCallsFail"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaWorkloadErrors
+    interval: 1m
+    input_series:
+      - series: envoy_http_downstream_rq_xx{job="kuma-dataplanes", kuma_workload="db", envoy_http_conn_manager_prefix="self_inbound_dp_80", envoy_response_code_class="2"}
+        values: 0+100x60
+      - series: envoy_cluster_grpc_failure{job="kuma-dataplanes", kuma_workload="db", envoy_cluster_name="self_inbound_dp_80"}
+        values: 0+1x29 30+90x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaWorkloadErrors"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaWorkloadErrors"})', exp_samples: [{labels: "{}", value: 1}]}
+
   - name: KumaWarning
     interval: 1m
     input_series:

@@ -189,6 +189,13 @@ second_boot() {
 }
 
 check_failed_upgrade() {
+    say "an upgrade leaves the control plane running if it refuses the settings"
+    control_plane=$(show MainPID kuma-cp)
+    cp /etc/kuma/kuma-cp.yaml /run && echo 'stoer: {}' >>/etc/kuma/kuma-cp.yaml
+    refuses 'stoer: unknown field.*keeps running' install_release
+    [ "$(show MainPID kuma-cp)" = "$control_plane" ]
+    cp /run/kuma-cp.yaml /etc/kuma
+
     say "an upgrade fails if the control plane does not start again"
     cp /etc/kuma/kuma-cp.env /run && echo KUMA_MODE=zon >>/etc/kuma/kuma-cp.env
     refuses 'kuma-cp is not ready' install_release

@@ -14,6 +14,7 @@ use call_stats::{
 use model::kinds::dataplane::ListenerType;
 use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
+use model::sni::server_name;
 use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
 use tokio::time::Instant;
@@ -190,6 +191,7 @@ impl CallReports {
         {
             self.table.add_dropped_data(now, mesh, &self.id.name, client.port, address);
         }
+        report.notices.iter().for_each(|notice| self.table.add_notice(now, mesh, &self.id.name, notice));
         if report.has_gap {
             self.table.add_gap(now, mesh, TrafficGap::Disconnected);
         }
@@ -244,7 +246,7 @@ impl CallReports {
                     }
                 }
                 CallSide::Inbound => {
-                    for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
+                    for (service, port) in list_addressed(&served, calls) {
                         record(add(service, port), CallRole::Server);
                     }
                 }
@@ -256,6 +258,20 @@ impl CallReports {
         }
         self.unready_addresses = unready;
     }
+}
+
+/// The ports that the calls to an inbound count for: the one that their server name stands for, or else all that lead there.
+fn list_addressed<'a>(
+    served: &[(&'a Destination, &'a Port, u32)],
+    calls: &TargetCalls,
+) -> Vec<(&'a Destination, &'a Port)> {
+    let leading_here = served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound));
+    let all = Vec::from_iter(leading_here.map(|(service, port, _)| (*service, *port)));
+    let is_named = |(service, port): &&(&Destination, &Port)| {
+        all.len() > 1 && server_name(&service.kri.with_section(&port.section)).is_ok_and(|name| name == calls.backend)
+    };
+    let named = all.iter().find(is_named).copied();
+    named.map_or(all, |named| vec![named])
 }
 
 /// Parses the port of an external service; `None` for any other port, or if the Dataplane is not a zone egress.

@@ -22,7 +22,7 @@ use tracing::Instrument;
 use tracing::field::Empty;
 use wire::BoundedCodec;
 use xds::bootstrap::ProxyMetadata;
-use xds::health::{after_report, has_probes, specifier};
+use xds::health::{after_report, has_probes, specifier, specify_start};
 
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
@@ -39,9 +39,7 @@ const MESSAGE_LEN_MAX: usize = 256 * 1024;
 /// ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An instance gets calls only after its first healthy report. A starting instance therefore reports at this shorter
-/// interval, at most [`START_REPORTS_MAX`] times.
-const START_REPORT_INTERVAL: Duration = Duration::from_millis(250);
+/// The number of reports for which an instance counts as starting. See [`specify_start`].
 const START_REPORTS_MAX: u32 = 20;
 
 const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHealthCheck";
@@ -213,11 +211,10 @@ async fn exchange(
             });
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
             let started = tokio::time::Instant::now();
-            let mut settings = shared.settings.health.unwrap_or_default();
-            if start_reports > 0 && dataplane.drain().is_none() && !stored.spec().is_some_and(is_serving) {
-                settings.report_interval = settings.report_interval.min(START_REPORT_INTERVAL);
-            }
-            let wanted = specifier(dataplane, metadata, &settings);
+            let is_starting =
+                start_reports > 0 && dataplane.drain().is_none() && !stored.spec().is_some_and(is_serving);
+            let specify = if is_starting { specify_start } else { specifier };
+            let wanted = specify(dataplane, metadata, &shared.settings.health.unwrap_or_default());
             if sent.as_ref() != Some(&wanted) {
                 metrics::histogram!("hds_generation").record(server::measure::elapsed_ms(started));
                 if out.send(Ok(wanted.clone())).await.is_err() {

@@ -157,9 +157,8 @@ impl MeshActor {
         rebuilt
     }
 
-    /// Applies one batch to the view, and adds the proxies that must be woken at once to `urgent`. `None` if the batch does
-    /// not affect the mesh.
-    fn fold(&mut self, batch: &ChangeBatch, urgent: &mut Touched) -> Option<RevisionEffect> {
+    /// Applies one batch to the view, and adds to `waking`. `None` if the batch does not affect the mesh.
+    fn fold(&mut self, batch: &ChangeBatch, waking: &mut Waking) -> Option<RevisionEffect> {
         let first = Revision(std::mem::replace(&mut self.revision, batch.revision).0 + 1);
         self.identity_epoch += u64::from(view::decides_identities(batch));
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
@@ -167,9 +166,9 @@ impl MeshActor {
         // Never defer endpoint updates on Kubernetes, where applications call a Pod by its address as soon as the Pod exists.
         // Do not defer them during verification either, which needs every view to reach every proxy.
         let load = (!self.settings.kubernetes && self.verifier.is_none()).then(|| self.read_load());
-        let ViewUpdate { view, touched, urgent: added } =
+        let ViewUpdate { view, touched, urgent, delay } =
             starts::fold(view, translated.as_deref().unwrap_or(&batch.changes), load);
-        *urgent = std::mem::take(urgent).or(added);
+        *waking = Waking { urgent: std::mem::take(&mut waking.urgent).or(urgent), delay: waking.delay.max(delay) };
         let view = self.view.insert(Arc::new(view));
         let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
         let changed = causes.map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
@@ -272,7 +271,7 @@ impl MeshActor {
         }
         let span = self.start_update_span(&burst.0);
         let mut folded = None::<Folded>;
-        let mut urgent = Touched::None;
+        let mut waking = Waking::default();
         for event in burst.0 {
             match event {
                 Event::Snapshot(state) => {
@@ -281,9 +280,9 @@ impl MeshActor {
                     self.revision = state.revision();
                     let mut from_snapshot = Folded::begin(self.revision, clock::now(), began_at, "Mesh");
                     from_snapshot.changes.snapshot_revision = Some(self.revision);
-                    (folded, urgent) = (Some(from_snapshot), Touched::All);
+                    (folded, waking.urgent) = (Some(from_snapshot), Touched::All);
                 }
-                Event::Batch(batch) => match (self.fold(&batch, &mut urgent), &mut folded) {
+                Event::Batch(batch) => match (self.fold(&batch, &mut waking), &mut folded) {
                     (None, None) => self.publisher.pass(batch.revision),
                     (None, Some(folded)) => folded.changes.revision = batch.revision,
                     (Some(step), folded) => {
@@ -298,7 +297,8 @@ impl MeshActor {
             }
         }
         if let Some(mut folded) = folded {
-            folded.changes.urgent = urgent;
+            folded.changes.urgent = waking.urgent;
+            folded.changes.addition_delay = waking.delay;
             folded.changes.addition_interval = self.read_load().addition_interval();
             self.publish(folded);
             self.schedule_flush(ctx);
@@ -308,6 +308,15 @@ impl MeshActor {
         self.look_up_new(ctx);
         self.save_addresses(ctx);
     }
+}
+
+/// When the proxies that a burst of store events affects are woken.
+#[derive(Default)]
+struct Waking {
+    /// These are woken at once.
+    urgent: Touched,
+    /// The others wait at least this long.
+    delay: Duration,
 }
 
 /// The view update that results from one burst of store events.
@@ -352,11 +361,16 @@ impl MeshActor {
         if self.flush_timer.is_some() || self.start_batches.is_empty() && !self.publisher.has_deferred() {
             return;
         }
-        self.flush_timer = Some(ctx.run_later(FLUSH_INTERVAL, |actor, ctx| {
+        let previous = self.read_load();
+        self.flush_timer = Some(ctx.run_later(FLUSH_INTERVAL, move |actor, ctx| {
             actor.flush_timer = None;
             let collected = Vec::from_iter(actor.start_batches.take());
             actor.receive(collected, ctx);
-            actor.publisher.wake_deferred(actor.read_load().addition_interval());
+            let load = actor.read_load();
+            if (previous, load) == (ReplicaLoad::Busy, ReplicaLoad::Normal) {
+                actor.publisher.end_delays();
+            }
+            actor.publisher.wake_deferred(load.addition_interval());
             actor.schedule_flush(ctx);
         }));
     }

@@ -2,7 +2,8 @@
 //!
 //! Each new instance of a service changes the endpoints of all proxies that call the service. Sending these changes one by one
 //! would cost more than configuring the new proxies. A caller therefore gets an added endpoint at once only if it has got none
-//! recently, and otherwise together with the following ones. Any other change is sent at once, with the pending additions.
+//! recently, and otherwise together with the following ones. The more callers and instances a service has, the longer the first
+//! addition waits too. Any other change is sent at once, with the pending additions.
 //!
 //! While the replica is busy with admitting proxies, callers wait longer, and the changes are applied to the view in batches.
 
@@ -26,6 +27,11 @@ pub(super) const FLUSH_INTERVAL: Duration = Duration::from_millis(500);
 /// [`ADDITION_INTERVAL`] of a busy replica.
 const BUSY_ADDITION_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Each caller gets all endpoints of a service again. Up to this number in all, it gets a first addition at once.
+const IMMEDIATE_ENDPOINTS_MAX: usize = 12_000;
+/// Beyond that number, the delay for each further endpoint.
+const DELAY_PER_ENDPOINT: Duration = Duration::from_micros(250);
+
 /// Whether this replica is admitting many proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplicaLoad {
@@ -40,6 +46,13 @@ impl ReplicaLoad {
             Self::Normal => ADDITION_INTERVAL,
             Self::Busy => BUSY_ADDITION_INTERVAL,
         }
+    }
+
+    /// How long additions wait at least if they make callers get so many endpoints in all.
+    fn delay_additions(self, endpoints: usize) -> Duration {
+        let excess = u32::try_from(endpoints.saturating_sub(IMMEDIATE_ENDPOINTS_MAX)).unwrap_or(u32::MAX);
+        let longest = Duration::from_secs(if self == Self::Busy { 30 } else { 10 });
+        DELAY_PER_ENDPOINT.saturating_mul(excess).min(longest)
     }
 
     /// Whether callers may get a change later. When all proxies restart, even their brief absence would be too much to send.
@@ -92,6 +105,8 @@ pub(super) struct ViewUpdate {
     pub(super) touched: Touched,
     /// See [`crate::propagation::ViewChanges::urgent`].
     pub(super) urgent: Touched,
+    /// How long the others wait at least.
+    pub(super) delay: Duration,
 }
 
 /// Applies `changes` to the view. The start of additional instances of a service does not mark the service's callers as urgent,
@@ -100,15 +115,19 @@ pub(super) fn fold(before: &MeshView, changes: &[Change], load: Option<ReplicaLo
     let is_start = |change: &Change| load.is_some_and(|load| load.may_defer(change));
     if !changes.iter().any(is_start) {
         let (view, touched) = view::fold(before, changes);
-        return ViewUpdate { view, urgent: if load.is_some() { touched.clone() } else { Touched::All }, touched };
+        let urgent = if load.is_some() { touched.clone() } else { Touched::All };
+        return ViewUpdate { view, urgent, touched, delay: Duration::ZERO };
     }
     let (starts, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(is_start);
     let (with_starts, by_starts) = view::fold(before, &starts);
     let own = starts.iter().filter(|it| !ends_startup(it)).map(|it| Arc::clone(&it.key.name));
     let urgent = with_starts.find_urgent_callers(before).or(Touched::Some(own.collect()));
+    let callers = if let Touched::Some(names) = &by_starts { names.len() } else { before.count_dataplanes() };
+    let endpoints = callers * with_starts.count_changed_endpoints(before);
+    let delay = load.map_or(Duration::ZERO, |load| load.delay_additions(endpoints));
     let (view, by_others) =
         if others.is_empty() { (with_starts, Touched::None) } else { view::fold(&with_starts, &others) };
-    ViewUpdate { view, urgent: urgent.or(by_others.clone()), touched: by_starts.or(by_others) }
+    ViewUpdate { view, urgent: urgent.or(by_others.clone()), touched: by_starts.or(by_others), delay }
 }
 
 /// Whether the change only marks a starting proxy as serving. The proxy's actor has requested this change itself, so the actor
@@ -174,6 +193,18 @@ mod tests {
         assert_eq!(write(Txn::new().delete(key(0)), ReplicaLoad::Busy), [(10, 9), (11, 1)]);
         assert_eq!(write(register(10), ReplicaLoad::Busy), []);
         assert_eq!(write(register(11), ReplicaLoad::Normal), [(12, 1), (13, 1)]);
+    }
+
+    #[test]
+    fn the_delay_of_additions_grows_with_callers_and_instances_up_to_a_limit() {
+        for (callers, instances, load, seconds) in [
+            (1000, 10, ReplicaLoad::Normal, 0),
+            (1000, 20, ReplicaLoad::Normal, 2),
+            (5000, 50, ReplicaLoad::Normal, 10),
+            (5000, 50, ReplicaLoad::Busy, 30),
+        ] {
+            assert_eq!(load.delay_additions(callers * instances), Duration::from_secs(seconds));
+        }
     }
 
     fn build_resource(kind: Kind, name: &str, spec: Value, status: Option<Spec>) -> Arc<Resource> {

@@ -19,6 +19,7 @@ pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
     Arc::new(ViewSettings {
         zone: Arc::clone(&settings.zone),
         mode: Mode::Zone,
+        is_standalone: settings.is_standalone,
         kubernetes: settings.kubernetes,
         internal_addresses: settings.internal_addresses.clone(),
         virtual_ranges: settings.virtual_ranges.clone(),

@@ -73,17 +73,19 @@ pub struct RejectingProxy {
 
 /// Which revisions to report on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RevisionQuery {
-    Exactly(Revision),
+pub(crate) enum RevisionQuery<'a> {
+    /// These revisions, in ascending order.
+    Exactly(&'a [Revision]),
     /// All revisions up to this one.
     UpTo(Revision),
 }
 
-impl RevisionQuery {
+impl RevisionQuery<'_> {
     /// The revision that every mesh must have processed before the report is final.
     pub(crate) fn revision(self) -> Revision {
         match self {
-            Self::Exactly(revision) | Self::UpTo(revision) => revision,
+            Self::Exactly(revisions) => revisions.last().copied().unwrap_or(Revision(0)),
+            Self::UpTo(revision) => revision,
         }
     }
 }

@@ -37,6 +37,8 @@ pub(crate) struct Subscriber<T> {
     is_deferred: bool,
     /// When the actor was last woken for a non-urgent view.
     last_addition: Instant,
+    /// Until when its deferred views may wait in any case, see [`ViewChanges::addition_delay`].
+    held_until: Instant,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
     /// When the proxy first rejected each resource, by resource name.
@@ -48,8 +50,14 @@ pub(crate) struct Subscriber<T> {
 /// A proxy's ACK state for a revision that affects the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AckState {
-    Pending { since: Instant },
-    Acked,
+    Pending {
+        since: Instant,
+    },
+    /// The effect is `undetermined` if the proxy connected after the revision, or the revision is too old to tell whether it has
+    /// changed the proxy.
+    Acked {
+        undetermined: bool,
+    },
     Refused,
 }
 
@@ -71,7 +79,8 @@ impl<T> Subscriber<T> {
 
     /// Wakes the actor for a deferred view, unless it was woken for another one within `interval`. Returns whether it is woken.
     fn end_deferral(&mut self, now: Instant, interval: Duration) -> bool {
-        let is_due = self.is_deferred && now.saturating_duration_since(self.last_addition) >= interval;
+        let is_due =
+            self.is_deferred && now >= self.held_until && now.saturating_duration_since(self.last_addition) >= interval;
         if is_due {
             self.is_deferred = false;
             self.last_addition = now;
@@ -84,9 +93,30 @@ impl<T> Subscriber<T> {
         self.answered.is_none_or(|answered| answered < self.notified)
     }
 
-    fn refused(&self, query: RevisionQuery) -> impl Iterator<Item = &RejectedResource> {
+    /// The state for one revision; `None` if that does not affect the proxy.
+    fn find_ack_state(&self, name: &str, revision: Revision, effect: KnownEffect<'_>) -> Option<AckState> {
+        let (since, view) = match effect {
+            _ if revision <= self.joined => (self.joined_at, self.first_view),
+            KnownEffect::Touched(touched, at) if touched.contains(name) => (at, self.notified),
+            KnownEffect::Touched(..) | KnownEffect::Nobody => return None,
+            KnownEffect::Forgotten => (self.behind_since, self.notified),
+        };
+        if self.refused(RevisionQuery::Exactly(&[revision])).next().is_some() {
+            return Some(AckState::Refused);
+        }
+        if self.answered.is_none_or(|answered| answered < revision.min(view)) {
+            return Some(AckState::Pending { since });
+        }
+        // A proxy whose configuration this revision did not change is omitted, but only after the proxy has answered. An earlier
+        // revision may have made the same change, and the proxy may not have ACKed that change yet.
+        let undetermined =
+            effect == KnownEffect::Forgotten || revision <= self.joined || self.unaltered.has_forgotten(revision.0);
+        (!self.unaltered.contains(revision.0)).then_some(AckState::Acked { undetermined })
+    }
+
+    fn refused(&self, query: RevisionQuery<'_>) -> impl Iterator<Item = &RejectedResource> {
         self.rejections.iter().filter(move |refusal| match query {
-            RevisionQuery::Exactly(revision) => refusal.rejection.covers(revision.0),
+            RevisionQuery::Exactly(revisions) => revisions.iter().any(|it| refusal.rejection.covers(it.0)),
             RevisionQuery::UpTo(_) => true,
         })
     }
@@ -105,6 +135,8 @@ pub(crate) struct ViewChanges {
     /// are woken only once in each `addition_interval`, see [`Subscribers::take_deferred`].
     pub(crate) urgent: Touched,
     pub(crate) addition_interval: Duration,
+    /// How long these other proxies wait at least for further additions.
+    pub(crate) addition_delay: Duration,
     /// Revision of the view.
     pub(crate) revision: Revision,
 }
@@ -118,6 +150,7 @@ impl ViewChanges {
             touched_otherwise: Touched::None,
             urgent: Touched::All,
             addition_interval: ADDITION_INTERVAL,
+            addition_delay: Duration::ZERO,
             revision,
         }
     }
@@ -171,6 +204,7 @@ impl<T> Subscribers<T> {
             is_deferred: false,
             // A new proxy gets its first addition at once, unless the replica is busy.
             last_addition: now.checked_sub(ADDITION_INTERVAL).unwrap_or(now),
+            held_until: now,
             answered: None,
             rejections: Arc::new([]),
             rejected_at: BTreeMap::new(),
@@ -218,6 +252,9 @@ impl<T> Subscribers<T> {
             }
             subscriber.notified = changes.revision;
             count += 1;
+            let held_until = now + changes.addition_delay;
+            subscriber.held_until =
+                if subscriber.is_deferred { held_until.min(subscriber.held_until) } else { held_until };
             subscriber.is_deferred = !changes.urgent.contains(name);
             subscriber.end_deferral(now, changes.addition_interval);
             self.may_have_deferred |= subscriber.is_deferred;
@@ -251,6 +288,11 @@ impl<T> Subscribers<T> {
             due.extend(is_due.then_some(&subscriber.offers));
         }
         due
+    }
+
+    /// Ends the [`ViewChanges::addition_delay`] of all proxies.
+    pub(crate) fn end_delays(&mut self, now: Instant) {
+        self.by_name.values_mut().for_each(|subscriber| subscriber.held_until = now);
     }
 
     /// The last revision that the mesh has processed, whether or not it led to a new view.
@@ -313,23 +355,18 @@ impl<T> Subscribers<T> {
 
     /// Determines which proxies of this mesh have ACKed, rejected or not yet answered the queried revisions. Adds the result
     /// to the report `total`.
-    pub(crate) fn propagation(&self, mesh: &Arc<str>, query: RevisionQuery, now: Instant, total: &mut Propagation) {
+    pub(crate) fn propagation(&self, mesh: &Arc<str>, query: RevisionQuery<'_>, now: Instant, total: &mut Propagation) {
         total.folded &= self.folded >= query.revision();
         let mut acked = AcknowledgedProxies { mesh: Arc::clone(mesh), ..AcknowledgedProxies::default() };
-        let is_forgotten = self.history.seen(query.revision()) == KnownEffect::Forgotten;
         for (name, subscriber, ack_state) in self.list_ack_states(query, |_| true) {
             let mesh = Arc::clone(mesh);
             let name = Arc::clone(name);
             total.concerned += 1;
             match ack_state {
-                AckState::Acked => {
+                AckState::Acked { undetermined } => {
                     total.acked += 1;
-                    let RevisionQuery::Exactly(revision) = query else { continue };
-                    if is_forgotten || revision <= subscriber.joined || subscriber.unaltered.has_forgotten(revision.0) {
-                        acked.undetermined.push(name);
-                    } else {
-                        acked.altered.push(name);
-                    }
+                    let names = if undetermined { &mut acked.undetermined } else { &mut acked.altered };
+                    names.extend(matches!(query, RevisionQuery::Exactly(_)).then_some(name));
                 }
                 AckState::Pending { since } => {
                     total.pending.push(PendingProxy { mesh, name, age: now.saturating_duration_since(since) });
@@ -347,48 +384,40 @@ impl<T> Subscribers<T> {
 
     /// Whether a caller can stop waiting for `query`: the mesh has processed the revision, and either all affected proxies
     /// have answered or at least one proxy has rejected a resource.
-    pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
-        let mut all = self.list_ack_states(query, |_| true);
+    pub(crate) fn is_settled(&self, query: RevisionQuery<'_>) -> bool {
+        let mut behind = self.list_ack_states(query, Subscriber::is_behind);
         let mut refusing = self.list_ack_states(query, |subscriber| !subscriber.rejections.is_empty());
         self.folded >= query.revision()
             && (refusing.any(|(_, _, ack_state)| ack_state == AckState::Refused)
-                || !all.any(|(_, _, ack_state)| matches!(ack_state, AckState::Pending { .. })))
+                || !behind.any(|(_, _, ack_state)| matches!(ack_state, AckState::Pending { .. })))
     }
 
     /// Yields the ACK state of each proxy that the queried revisions affect. The predicate `of` filters the proxies. If a
     /// revision is no longer in the history, every proxy counts as affected.
     fn list_ack_states(
         &self,
-        query: RevisionQuery,
+        query: RevisionQuery<'_>,
         of: impl Fn(&Subscriber<T>) -> bool,
     ) -> impl Iterator<Item = (&Arc<str>, &Subscriber<T>, AckState)> {
-        let seen = self.history.seen(query.revision());
+        let revisions = if let RevisionQuery::Exactly(revisions) = query { revisions } else { &[] };
+        let newest_first = Vec::from_iter(revisions.iter().rev().map(|it| (*it, self.history.seen(*it))));
         self.by_name.iter().filter(move |(_, subscriber)| of(subscriber)).filter_map(move |(name, subscriber)| {
             let is_refused = subscriber.refused(query).next().is_some();
+            let mut states =
+                newest_first.iter().filter_map(|(at, effect)| subscriber.find_ack_state(name, *at, *effect));
             let ack_state = match query {
+                RevisionQuery::UpTo(_) if is_refused => AckState::Refused,
                 RevisionQuery::UpTo(_) if subscriber.is_behind() => {
                     AckState::Pending { since: subscriber.behind_since }
                 }
-                RevisionQuery::UpTo(_) => AckState::Acked,
-                RevisionQuery::Exactly(revision) => {
-                    let since = match seen {
-                        _ if revision <= subscriber.joined => subscriber.joined_at,
-                        KnownEffect::Touched(touched, at) if touched.contains(name) => at,
-                        KnownEffect::Touched(..) | KnownEffect::Nobody => return None,
-                        KnownEffect::Forgotten => subscriber.behind_since,
-                    };
-                    let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.notified };
-                    let has_it = subscriber.answered.is_some_and(|answered| answered >= revision.min(view));
-                    // A proxy whose configuration this revision did not change is omitted, but only after the proxy has
-                    // answered. An earlier revision may have made the same change, and the proxy may not have ACKed that
-                    // change yet.
-                    if has_it && !is_refused && subscriber.unaltered.contains(revision.0) {
-                        return None;
-                    }
-                    if has_it { AckState::Acked } else { AckState::Pending { since } }
+                RevisionQuery::UpTo(_) => AckState::Acked { undetermined: false },
+                RevisionQuery::Exactly(_) if is_refused && states.clone().any(|it| it == AckState::Refused) => {
+                    AckState::Refused
                 }
+                // A proxy that runs a revision also runs the earlier ones.
+                RevisionQuery::Exactly(_) => states.next()?,
             };
-            Some((name, subscriber, if is_refused { AckState::Refused } else { ack_state }))
+            Some((name, subscriber, ack_state))
         })
     }
 }

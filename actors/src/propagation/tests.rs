@@ -54,7 +54,7 @@ fn refusal(name: &str, spans: &[(u64, u64)]) -> RejectedResource {
     RejectedResource { rejection, causes: Arc::default() }
 }
 
-fn ask(subscribers: &Subscribers<()>, query: RevisionQuery) -> Propagation {
+fn ask(subscribers: &Subscribers<()>, query: RevisionQuery<'_>) -> Propagation {
     let mut total = Propagation { folded: true, ..Propagation::default() };
     subscribers.propagation(&"m".into(), query, Instant::now(), &mut total);
     assert_eq!(total.concerned, total.acked + total.pending.len() + total.rejected.len(), "{total:?}");
@@ -65,7 +65,7 @@ fn ask(subscribers: &Subscribers<()>, query: RevisionQuery) -> Propagation {
 
 /// For one revision: the number of proxies that ACKed, the names of the pending proxies, and the names of the rejecting proxies.
 fn counts(subscribers: &Subscribers<()>, revision: u64) -> (usize, String, String) {
-    let total = ask(subscribers, RevisionQuery::Exactly(Revision(revision)));
+    let total = ask(subscribers, RevisionQuery::Exactly(&[Revision(revision)]));
     assert!(total.folded);
     let pending: Vec<_> = total.pending.iter().map(|p| p.name.to_string()).collect();
     let rejected: Vec<_> = total.rejected.iter().map(|p| p.name.to_string()).collect();
@@ -95,9 +95,41 @@ fn revision_is_there_once_each_touched_proxy_answered() {
 }
 
 #[test]
+fn several_revisions_concern_each_of_their_proxies_once_and_no_other() {
+    let mut subscribers = subscribers(&["both", "early", "late", "other", "refusing"]);
+    touch(&mut subscribers, 5, &["both", "early", "refusing"]);
+    touch(&mut subscribers, 6, &["other"]);
+    touch(&mut subscribers, 7, &["both", "late", "refusing"]);
+    subscribers.answered("both", 1, Some(Revision(5)), None);
+    subscribers.answered("late", 1, Some(Revision(7)), None);
+    subscribers.answered("refusing", 1, Some(Revision(7)), Some([refusal("c", &[(4, 5)])].into()));
+    let total = ask(&subscribers, RevisionQuery::Exactly(&[Revision(5), Revision(7)]));
+    assert_eq!(Vec::from_iter(total.pending.iter().map(|it| &*it.name)), ["both", "early"]);
+    assert_eq!((total.concerned, total.acked, &*total.rejected[0].name), (4, 1, "refusing"));
+}
+
+#[test]
+fn additions_wait_from_the_first_one_on_and_leave_with_an_urgent_change() {
+    let mut subscribers = subscribers(&["a", "b"]);
+    let start = Instant::now();
+    let at = |seconds| start + Duration::from_secs(seconds);
+    let mut woken = 0;
+    for (revision, urgent) in [(2, Touched::None), (3, Touched::None), (4, some(&["b"]))] {
+        let added = ViewChanges {
+            urgent,
+            addition_delay: Duration::from_secs(5),
+            ..changes(vec![step(revision, Touched::All)])
+        };
+        subscribers.publish(&added, &Touched::All, at(revision), |(), wakes| woken += usize::from(wakes));
+    }
+    assert_eq!(woken, 1);
+    assert_eq!([6, 7, 8].map(|seconds| subscribers.take_deferred(at(seconds), ADDITION_INTERVAL).len()), [0, 1, 0]);
+}
+
+#[test]
 fn revision_that_is_not_taken_in_is_not_everywhere() {
     let subscribers = subscribers(&["a"]);
-    assert!(!ask(&subscribers, RevisionQuery::Exactly(Revision(2))).folded);
+    assert!(!ask(&subscribers, RevisionQuery::Exactly(&[Revision(2)])).folded);
 }
 
 #[test]
@@ -247,7 +279,7 @@ fn proxy_whose_configuration_stays_the_same_is_not_concerned_once_it_has_answere
     assert_eq!(counts(&subscribers, 198), is(0, "a", ""));
     subscribers.answered("a", 1, Some(Revision(199)), None);
     let named = |revision| {
-        let total = ask(&subscribers, RevisionQuery::Exactly(Revision(revision)));
+        let total = ask(&subscribers, RevisionQuery::Exactly(&[Revision(revision)]));
         total.acked_by.first().map(|it| (it.altered.len(), it.undetermined.len()))
     };
     assert_eq!([198, 199, 2].map(named), [None, Some((1, 0)), Some((0, 1))]);
@@ -264,7 +296,7 @@ fn a_proxy_is_woken_for_additions_once_in_each_interval_and_is_pending_meanwhile
         subscribers.publish(&update, &update.touched(), at(ms), |(), wakes| woken += usize::from(wakes));
         assert_eq!(woken, expected, "revision {revision}");
     }
-    assert_eq!(ask(&subscribers, RevisionQuery::Exactly(Revision(4))).pending.len(), 3);
+    assert_eq!(ask(&subscribers, RevisionQuery::Exactly(&[Revision(4)])).pending.len(), 3);
     let woken = [900, 1000, 1000, 1400].map(|ms| subscribers.take_deferred(at(ms), ADDITION_INTERVAL).len());
     assert_eq!((woken, subscribers.has_deferred()), ([0, 1, 0, 1], false));
 }

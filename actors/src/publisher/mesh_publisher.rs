@@ -153,6 +153,11 @@ impl MeshPublisher {
         self.subscribers().has_deferred()
     }
 
+    /// Lets these proxies wait no longer for further additions.
+    pub(crate) fn end_delays(&self) {
+        self.subscribers().end_delays(Instant::now());
+    }
+
     /// Wakes those of these proxies that have not been woken for another non-urgent view within `interval`.
     pub(crate) fn wake_deferred(&self, interval: Duration) {
         self.subscribers()
@@ -229,12 +234,12 @@ impl MeshPublisher {
 
     /// Determines which proxies of this mesh have ACKed, rejected or not yet answered the queried revisions. Adds the result
     /// to the report `total`.
-    pub(crate) fn propagation(&self, query: RevisionQuery, total: &mut Propagation) {
+    pub(crate) fn propagation(&self, query: RevisionQuery<'_>, total: &mut Propagation) {
         self.subscribers().propagation(&self.mesh, query, Instant::now(), total);
     }
 
     /// Whether a caller can stop waiting for this mesh: all affected proxies have answered, or a proxy has rejected the change.
-    pub(crate) fn is_settled(&self, query: RevisionQuery) -> bool {
+    pub(crate) fn is_settled(&self, query: RevisionQuery<'_>) -> bool {
         self.subscribers().is_settled(query)
     }
 

@@ -59,7 +59,7 @@ impl Encoder {
         chunks.reserve(PREFIX_LEN + len);
         chunks.buffer.put_u8(0);
         chunks.buffer.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
-        chunks.text(1, &response.revision.to_string());
+        chunks.start(&response);
         Self { response, control_plane, written: Some(0), remaining_len: PREFIX_LEN + len, chunks }
     }
 
@@ -68,15 +68,25 @@ impl Encoder {
         self.remaining_len
     }
 
-    fn write_end(&mut self) {
-        self.chunks.text(4, self.response.ty.type_url());
-        self.chunks.text(5, &self.response.nonce.to_string());
-        for name in &self.response.removals {
-            self.chunks.text(6, name);
-        }
-        self.chunks.head(7, field_len(self.control_plane.len()));
-        self.chunks.text(1, &self.control_plane);
-        self.chunks.flush();
+    /// The message without its prefix and without the resources in `omitted`: what precedes them, and what follows them.
+    pub(super) fn encode_around(&self, omitted: &Range<usize>) -> [Vec<u8>; 2] {
+        let [mut before, mut after] = [Chunks::default(), Chunks::default()];
+        before.start(&self.response);
+        before.resources(&self.response, 0..omitted.start);
+        after.resources(&self.response, omitted.end..self.response.upserts.len());
+        after.end(&self.response, &self.control_plane);
+        [before, after].map(Chunks::into_bytes)
+    }
+
+    /// Only these resources of the message.
+    pub(super) fn encode_resources(&self, range: Range<usize>) -> Vec<u8> {
+        let mut chunks = Chunks::default();
+        chunks.resources(&self.response, range);
+        chunks.into_bytes()
+    }
+
+    pub(super) fn response(&self) -> &DeltaResponse {
+        &self.response
     }
 }
 
@@ -91,12 +101,11 @@ impl Iterator for Encoder {
             }
             let written = self.written.take()?;
             self.chunks.reserve(self.remaining_len);
-            match self.response.upserts.get(written) {
-                Some(entry) => {
-                    self.chunks.resource(entry, self.response.ty.type_url(), &self.response.values);
-                    self.written = Some(written + 1);
-                }
-                None => self.write_end(),
+            if written < self.response.upserts.len() {
+                self.chunks.resources(&self.response, written..written + 1);
+                self.written = Some(written + 1);
+            } else {
+                self.chunks.end(&self.response, &self.control_plane);
             }
         }
     }
@@ -159,6 +168,30 @@ impl Chunks {
 
     fn flush(&mut self) {
         self.done.push_back(std::mem::take(&mut self.buffer).freeze());
+    }
+
+    fn into_bytes(mut self) -> Vec<u8> {
+        self.flush();
+        self.done.make_contiguous().concat()
+    }
+
+    fn start(&mut self, response: &DeltaResponse) {
+        self.text(1, &response.revision.to_string());
+    }
+
+    fn resources(&mut self, response: &DeltaResponse, range: Range<usize>) {
+        response.upserts[range].iter().for_each(|entry| self.resource(entry, response.ty.type_url(), &response.values));
+    }
+
+    fn end(&mut self, response: &DeltaResponse, control_plane: &str) {
+        self.text(4, response.ty.type_url());
+        self.text(5, &response.nonce.to_string());
+        for name in &response.removals {
+            self.text(6, name);
+        }
+        self.head(7, field_len(control_plane.len()));
+        self.text(1, control_plane);
+        self.flush();
     }
 
     fn head(&mut self, field: u64, len: usize) {

@@ -114,7 +114,7 @@ impl Body for OutgoingBody {
                     crate::metrics::RESPONSES_SENT_BYTES.for_type(ty).record(encoder.remaining_len() as f64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
                     if self.encoding.should_compress(ty, encoder.remaining_len()) {
-                        let frame = compress(encoder).map_or_else(|error| self.end(&error.into()), Frame::data);
+                        let frame = compress(&encoder).map_or_else(|error| self.end(&error.into()), Frame::data);
                         return Poll::Ready(Some(Ok(frame)));
                     }
                     self.current = Some((encoder, permit));

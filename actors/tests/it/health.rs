@@ -61,6 +61,12 @@ impl Reporter {
             EndpointHealthResponse { cluster_endpoints_health: vec![cluster], ..EndpointHealthResponse::default() };
         self.requests.send(message(RequestType::EndpointHealthResponse(report))).await.unwrap();
     }
+
+    /// Returns when all reports were read. An instance that enters service meanwhile gets slower checks.
+    async fn close(mut self) {
+        drop(self.requests);
+        while self.specifiers.message().await.unwrap().is_some() {}
+    }
 }
 
 fn message(request: RequestType) -> HealthCheckRequestOrEndpointHealthResponse {
@@ -116,9 +122,7 @@ async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
         for _ in 0..reports {
             proxy.report(HealthStatus::Healthy).await;
         }
-        // The stream ends after all reports were read.
-        drop(proxy.requests);
-        assert_eq!(proxy.specifiers.message().await.unwrap(), None);
+        proxy.close().await;
         assert_eq!(state_of(&world.store.snapshot(), "web"), Some(expected), "{reports}");
     }
 }
@@ -144,8 +148,7 @@ async fn a_duplicate_does_not_take_the_connected_proxy_out_of_service() {
         let mut reporter = Reporter::for_node(&world, node(agent), "").await;
         reporter.asked().await;
         reporter.report(status).await;
-        drop(reporter.requests);
-        assert_eq!(reporter.specifiers.message().await.unwrap(), None);
+        reporter.close().await;
     }
     let id = ProxyId::parse("default.web").unwrap();
     for (agent, expected) in [("second", InboundState::Ready), ("first", InboundState::NotReady)] {
@@ -273,8 +276,7 @@ async fn flapping_health_is_not_lost() {
     for status in [HealthStatus::Healthy, HealthStatus::Unhealthy].into_iter().cycle().take(33) {
         proxy.report(status).await;
     }
-    drop(proxy.requests);
-    assert_eq!(proxy.specifiers.message().await.unwrap(), None);
+    proxy.close().await;
     assert_eq!(state_of(&world.store.snapshot(), "web"), Some(InboundState::Ready));
 }
 

@@ -134,7 +134,7 @@ async fn proxy_whose_certificate_cannot_be_made_gets_nothing_rather_than_plainte
     proxy.begin().await;
     world.until(|control_plane| !control_plane.proxies().is_empty()).await;
     let revision = world.service("api", 80).await;
-    world.until(|control_plane| control_plane.propagation(revision).folded).await;
+    world.until(|control_plane| control_plane.propagation(&[revision]).folded).await;
     assert_eq!(world.control_plane.proxies()[0].answered, None);
     let says_why = |fault: &Fault| fault.message.contains("until it has a certificate");
     world.until(|control_plane| control_plane.proxies()[0].unapplied.iter().any(says_why)).await;

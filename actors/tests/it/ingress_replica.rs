@@ -103,11 +103,11 @@ async fn the_group_learns_of_silence_rejections_and_a_failing_disk() {
     let revision = world.store.snapshot().revision();
     let (mut envoy, _task) = start(&dir.path().join("missing/log"), Some(world.channel().await)).await;
     world.until(is_degraded).await;
-    assert_eq!(world.control_plane.propagation(revision).pending.len(), 1);
+    assert_eq!(world.control_plane.propagation(&[revision]).pending.len(), 1);
     assert!(find_lag_ms(&world.control_plane) > Some(0), "Envoy has not answered");
     refuse(&mut envoy, "added", 1).await;
     world.until(is_traced_to_the_patch).await;
-    assert_eq!(world.control_plane.propagation(revision).rejected.len(), 1);
+    assert_eq!(world.control_plane.propagation(&[revision]).rejected.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -65,8 +65,8 @@ async fn two_hundred_streams_are_all_told_of_a_change() {
     for proxy in &mut proxies {
         proxy.until(has("storm")).await;
     }
-    world.until(|control_plane| control_plane.propagation(revision).pending.is_empty()).await;
-    let propagation = world.control_plane.propagation(revision);
+    world.until(|control_plane| control_plane.propagation(&[revision]).pending.is_empty()).await;
+    let propagation = world.control_plane.propagation(&[revision]);
     assert!(propagation.folded);
     assert_eq!((propagation.concerned, propagation.acked), (PROXIES, PROXIES));
 }
@@ -95,7 +95,7 @@ async fn proxy_that_reads_nothing_costs_only_itself() {
     fast.until(has("last")).await;
     world
         .until(|control_plane| {
-            let pending = control_plane.propagation(last).pending;
+            let pending = control_plane.propagation(&[last]).pending;
             pending.len() == 1 && &*pending[0].name == "slow"
         })
         .await;

@@ -98,8 +98,8 @@ async fn nothing_incremental_differs_from_what_is_made_from_nothing() {
     world.until(|control_plane| control_plane.standing().acked == PROXIES.len()).await;
     for _ in 0..3 {
         let last = change_everything(&world).await;
-        world.control_plane.settled(Some(last)).await;
-        let propagation = world.control_plane.propagation(last);
+        world.control_plane.settled(Some(&[last])).await;
+        let propagation = world.control_plane.propagation(&[last]);
         assert_eq!((propagation.pending, propagation.rejected), (vec![], vec![]));
     }
     assert_eq!(world.control_plane.differences(), 0);

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use identity::x509::first_certificate;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
@@ -59,7 +60,7 @@ pub(crate) struct CertificateAuthority {
 impl CaCertificate {
     /// Parses a PEM certificate.
     pub(crate) fn parse(pem: &str) -> Option<Self> {
-        let der = STANDARD.decode(body(pem)).ok()?;
+        let der = first_certificate(pem)?;
         x509_parser::parse_x509_certificate(&der).ok()?;
         Some(Self { pem: pem.to_owned(), fingerprint: Fingerprint(Sha256::digest(der).into()) })
     }
@@ -74,13 +75,12 @@ impl CaCertificate {
 
     /// The certificate as URL-safe base64 without padding.
     pub(crate) fn to_token(&self) -> String {
-        body(&self.pem).replace('+', "-").replace('/', "_").trim_end_matches('=').to_owned()
+        URL_SAFE_NO_PAD.encode(first_certificate(&self.pem).unwrap_or_default())
     }
 
     /// Parses the output of [`Self::to_token`].
     pub(crate) fn from_token(text: &str) -> Option<Self> {
-        let body = STANDARD.encode(URL_SAFE_NO_PAD.decode(text).ok()?);
-        Self::parse(&format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n"))
+        Self::parse(&pem_blocks::encode(pem_blocks::CERTIFICATE, &URL_SAFE_NO_PAD.decode(text).ok()?))
     }
 }
 
@@ -158,11 +158,6 @@ pub(crate) fn replica_of(certificate: &[u8]) -> Option<ReplicaId> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let name = certificate.subject().iter_common_name().next()?;
     name.as_str().ok()?.parse().ok()
-}
-
-/// The base64 text inside a PEM file.
-fn body(pem: &str) -> String {
-    pem.lines().filter(|line| !line.starts_with("-----")).map(str::trim).collect()
 }
 
 #[cfg(test)]

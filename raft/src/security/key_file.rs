@@ -23,7 +23,7 @@ pub(crate) struct ClusterKeys {
 impl ClusterKeys {
     /// Reads the key file; `None` if it does not exist.
     pub(crate) fn load(path: &Path) -> io::Result<Option<Self>> {
-        let text = match std::fs::read_to_string(path) {
+        let text = match text_files::read(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),

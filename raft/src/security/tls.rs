@@ -7,8 +7,6 @@ use identity::client_tls::{ClientTlsError, Trust, server_verifier};
 use identity::client_verifier::{BadClientCa, forbid_resumption, optional_client_verifier};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 
@@ -20,7 +18,7 @@ pub(crate) enum TlsError {
     #[error(transparent)]
     Issue(#[from] rcgen::Error),
     #[error(transparent)]
-    Pem(#[from] pem::Error),
+    Pem(#[from] pem_blocks::BadPem),
     #[error(transparent)]
     Rustls(#[from] rustls::Error),
     #[error(transparent)]
@@ -61,11 +59,10 @@ pub(crate) fn acceptor(
     roots: &[&CaCertificate],
     (certificate, key): (String, String),
 ) -> Result<TlsAcceptor, TlsError> {
-    let chain = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect::<Result<_, _>>()?;
     let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(optional_client_verifier(&pem_of(roots))?)
-        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key.as_bytes())?)?;
+        .with_single_cert(pem_blocks::read_certificates(certificate)?, pem_blocks::read_private_key(key)?)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     forbid_resumption(&mut config);
     Ok(Arc::new(config).into())

@@ -172,10 +172,10 @@ impl PkiState {
 
 /// Parses a certificate that is followed by its key.
 fn parse_ca(text: &str) -> Option<CertificateAuthority> {
-    let second = text.match_indices("-----BEGIN ").nth(1)?.0;
-    let (certificate, key) = text.split_at(second);
-    // The caller splits the file before a [`NEXT`] or [`PREVIOUS`] line, which removes the key's final line break. Restore
-    // that line break.
-    let key = if key.ends_with('\n') { key.to_owned() } else { format!("{key}\n") };
-    CertificateAuthority::parse(certificate, &key)
+    // The caller splits the file before a [`NEXT`] or [`PREVIOUS`] line, which removes the key's final line break.
+    let pair = identity::CertificatePair::from_bundle(&format!(
+        "{text}
+"
+    ))?;
+    CertificateAuthority::parse(&pair.certificate_pem, &pair.key_pem)
 }

@@ -20,6 +20,7 @@ pub(crate) fn add(routes: &mut Routes) {
     const WINDOW: &str =
         "The time over which rates are averaged, in seconds or such as `5m`, up to `1h`. Default: `30s`.";
     const HISTORY: &str = "Adds the rates of each minute of the last hour.";
+    const DAY: &str = "Makes `history` cover the last 24 hours, with the rates of each quarter of an hour.";
     routes
         .get_forwarded("/meshes/{mesh}/_traffic", Needs::ViewMesh(AccessVerb::ViewStats), services)
         .summary("Show the rates, failures and latency of services")
@@ -31,6 +32,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<u32>("offset", "How many services to skip.")
         .query::<bool>("edges", "Adds the callers of the services on all pages.")
         .query::<bool>("history", HISTORY)
+        .query::<bool>("day", DAY)
         .query::<String>("window", WINDOW)
         .returns::<TrafficReport>();
     routes
@@ -38,6 +40,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .summary("Show the problems, instances, callers and failed calls of a service")
         .description("`service` is `name[.namespace][@zone|@any|@external]`, a hostname or an identifier. All services that match are included.")
         .query::<bool>("history", HISTORY)
+        .query::<bool>("day", DAY)
         .query::<String>("window", WINDOW)
         .returns::<TrafficReport>();
     routes
@@ -83,5 +86,7 @@ fn read_options(call: &Call) -> Result<TrafficOptions, Problem> {
     let window_s =
         seconds.and_then(|it| u32::try_from(it).ok()).filter(|it| (1..=TrafficOptions::WINDOW_MAX_S).contains(it));
     let window_s = window_s.ok_or_else(|| Problem::bad_request("window: expected a time from 1s to 1h, such as 5m"))?;
-    Ok(TrafficOptions { window_s, with_history: call.query.flag("history")?, with_edges: call.query.flag("edges")? })
+    let history_s = if call.query.flag("day")? { TrafficOptions::HISTORY_MAX_S } else { TrafficOptions::WINDOW_MAX_S };
+    let history_s = call.query.flag("history")?.then_some(history_s);
+    Ok(TrafficOptions { window_s, history_s, with_edges: call.query.flag("edges")? })
 }

@@ -1,11 +1,14 @@
 // Measures how long pages take to become interactive and to show their data, with an empty cache.
-// See docs/develop/performance.md.
+// `load growth --pages` runs it. See docs/develop/performance.md.
 // Usage: node scripts/measure.js ADDRESS [PAGE...]
 
+import { readFile } from "node:fs/promises";
 import { chromium } from "@playwright/test";
 
 const RUNS = 3;
-const PAGES = ["", "changes", "services", "proxies", "policies", "identity", "zones", "control-plane"];
+const ROUTES = await readFile(new URL("../src/routing/routes.ts", import.meta.url), "utf8");
+/** The addresses without parameters. */
+const PAGES = [...ROUTES.matchAll(/^ {2}"?([a-z-]*)"?: "\w+/gm)].map(([, path = ""]) => path);
 
 /** Runs in the page. Returns nothing while it is loading. */
 function figures() {
@@ -40,5 +43,5 @@ for (const path of [...PAGES, ...further]) {
   }
   medians.push(runs.sort((a, b) => a.ms - b.ms)[RUNS >> 1]);
 }
-console.table(medians);
+console.log(JSON.stringify(medians));
 await browser.close();

@@ -36,7 +36,9 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
 
   await page.getByRole("button", { name: "Roll back" }).click();
   await expect(page.getByRole("dialog")).toContainText(/4 (of 4 )?proxies/);
+  const rollback = page.waitForRequest((request) => request.method() === "DELETE");
   await page.getByRole("button", { name: "Delete sticky-sessions" }).click();
+  expect((await rollback).url()).toContain("skipStages=true");
   await expect(page.getByRole("heading", { name: "Everywhere: 4 of 4 proxies" })).toBeVisible();
   await page.goto(changePage(written));
   await expect(page.getByRole("heading", { name: "A later change has replaced this one" })).toBeVisible();
@@ -108,4 +110,11 @@ test("a policy is saved in stages, shows its error rates, and is aborted", async
   await button(page, "Abort").click();
   await expect(card.getByRole("status")).toContainText("Aborted");
   expect(JSON.stringify(await api.get(TIMEOUT_PATH))).toContain('"1h0m0s"');
+  await page
+    .getByRole("link", { name: /^Created MeshRollout slow-/ })
+    .first()
+    .click();
+  await expect(page.getByRole("region", { name: /^Rollout slow-/ })).toContainText("Aborted");
+  await page.goto(EDIT_TIMEOUT);
+  await expect(field(page, IDLE)).toHaveValue("2h");
 });

@@ -8,7 +8,8 @@ test("a rollout is shown by zone, and is rolled back in all", async ({ page, api
   await page.goto("");
   await api.put(PATCH_PATH, maglevPatch(1000));
   const finding = page.getByRole("region").filter({ hasText: "RejectedByEnvoy" });
-  await finding.getByRole("link", { name: "Created MeshProxyPatch" }).click();
+  // Each zone has an entry of its own until both have found the cause.
+  await finding.getByRole("link", { name: "Created MeshProxyPatch" }).first().click();
   await expect(page.getByRole("heading", { name: "proxies rejected this change" })).toBeVisible();
   await expect(page.getByRole("slider", { name: "Zone" })).toHaveCount(2);
   await expect(page.getByText("Caused by MeshProxyPatch sticky-sessions")).toBeVisible();

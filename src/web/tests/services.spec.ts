@@ -19,6 +19,9 @@ test("a denied call leads to its explanation, and to the permission that lets it
   await expect(page.getByRole("heading", { name: /^Calls (from orders )?to backend are denied/ })).toBeVisible();
   await expect(page.getByRole("link", { name: /^client to backend: .*allowed by client-to-backend/ })).toBeVisible();
   await expect(page.getByRole("figure", { name: /^(Calls|Failures|Latency)/ }).locator("canvas")).toHaveCount(3);
+  await page.getByRole("button", { name: "24 hours" }).click();
+  await expect(page.getByRole("heading", { name: "The last 24 hours" })).toBeVisible();
+  await expect(page.getByRole("figure", { name: /^Calls/ })).toContainText(/at \d\d:(00|15|30|45).*Calls\s+\d/s);
   await expect(page.getByRole("table", { name: "Instances" })).toContainText(/backend-1.*denied/s);
   await expect(page.getByRole("table", { name: "Recent failed calls" })).toContainText(/GET \/.*403/s);
   await expectAccessible();
@@ -29,7 +32,8 @@ test("a denied call leads to its explanation, and to the permission that lets it
   const dialog = page.getByRole("dialog");
   await expect(dialog).toContainText("no MeshTrafficPermission allows the caller");
   await dialog.getByRole("button", { name: "Preview the permission" }).click();
-  await expect(dialog).toContainText(/orders may (now )?call backend/);
+  await expect(dialog).toContainText(/orders may now send some requests to backend/);
+  await expect(dialog.locator("pre", { hasText: "targetRef" })).toContainText(/method: GET.*path:.*Exact.*value: \//s);
   const name = /name: (\S+)/.exec(await dialog.locator("pre", { hasText: "targetRef" }).innerText())?.[1];
   await api.restoreLater(`${PERMISSIONS}/${name}`);
   await dialog.getByRole("button", { name: "Save the permission" }).click();
@@ -39,7 +43,7 @@ test("a denied call leads to its explanation, and to the permission that lets it
     "href",
     /changes\/\d+/,
   );
-  await expect(edge).toHaveAccessibleName(new RegExp(`req/s.* allowed by ${name}`));
+  await expect(edge).toHaveAccessibleName(/req\/s.* partly allowed/);
   await expect(edge.locator("g")).toHaveAttribute("transform", position ?? "");
 });
 

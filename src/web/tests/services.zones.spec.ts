@@ -54,7 +54,7 @@ test("a permission for a caller in one zone is offered on the global control pla
   const yaml = await dialog.locator("pre", { hasText: "targetRef" }).innerText();
   expect(yaml).toContain("kuma.io/zone: east");
   await api.restoreLater(`${PERMISSIONS}/${/name: (\S+)/.exec(yaml)?.[1]}`);
-  await expect(dialog).toContainText(/may (now )?call backend/);
+  await expect(dialog).toContainText(/may now send some requests to backend/);
   await expectAccessible();
   await picture("permission");
   await dialog.getByRole("button", { name: "Save the permission" }).click();

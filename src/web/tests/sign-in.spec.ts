@@ -11,7 +11,7 @@ async function submitToken(page: Page, token: string) {
   await page.keyboard.press("Enter");
 }
 
-test("a remote user signs in, keeps an edit when the token is revoked, and signs out", async ({
+test("a remote user signs in, keeps an edit when the token is revoked but not for another user, and signs out", async ({
   page,
   mesh,
   api,
@@ -37,9 +37,16 @@ test("a remote user signs in, keeps an edit when the token is revoked, and signs
   await page.keyboard.insertText("# not saved yet");
   await api.post("/tokens/revoke", { token });
   await expect(page.getByText("Your token has expired or was revoked")).toBeVisible();
-  await submitToken(page, await api.issueToken("alice", "editor"));
+  const second = await api.issueToken("alice", "editor");
+  await submitToken(page, second);
   await expect(page.getByText("Live", { exact: true })).toBeVisible();
   await expect(editor).toContainText("# not saved yet");
+
+  await api.post("/tokens/revoke", { token: second });
+  await submitToken(page, await api.issueToken("carol", "editor"));
+  await expect(page.getByText("carol")).toBeVisible();
+  await expect(editor).toContainText("MeshTimeout");
+  await expect(editor).not.toContainText("# not saved yet");
 
   page.on("dialog", (dialog) => dialog.accept());
   await page.getByRole("button", { name: "Sign out" }).click();

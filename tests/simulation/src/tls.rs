@@ -179,5 +179,5 @@ fn read_pem(source: Option<&DataSource>) -> Result<Vec<Vec<u8>>> {
     let Some(Specifier::InlineBytes(text)) = source.and_then(|it| it.specifier.as_ref()) else {
         bail!("a secret has no inline bytes");
     };
-    Ok(pem::parse_many(text)?.into_iter().map(pem::Pem::into_contents).collect())
+    Ok(pem_blocks::read_certificates(text)?.iter().map(|der| der.to_vec()).collect())
 }

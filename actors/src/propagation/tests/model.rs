@@ -171,7 +171,7 @@ impl Net {
                 revision <= proxy.joined || proxy.touched_by.iter().any(|(touched, _)| *touched == revision)
             };
             let concerned = self.proxies.values().filter(concerns).count();
-            let total = ask(&self.subscribers, RevisionQuery::Exactly(Revision(revision)));
+            let total = ask(&self.subscribers, RevisionQuery::Exactly(&[Revision(revision)]));
             assert_eq!(total.concerned, concerned, "revision {revision}");
         }
     }
@@ -181,7 +181,7 @@ impl Net {
     /// In that case, an unexpected rejection also fails the check.
     fn check_at_rest(&self, is_prompt: bool) {
         for revision in 1..=self.revision {
-            let total = ask(&self.subscribers, RevisionQuery::Exactly(Revision(revision)));
+            let total = ask(&self.subscribers, RevisionQuery::Exactly(&[Revision(revision)]));
             assert_eq!(total.pending, [], "revision {revision}");
             for (name, proxy) in &self.proxies {
                 let refuses = total.rejected.iter().any(|rejected| *rejected.name == **name);
@@ -268,7 +268,7 @@ proptest! {
         net.change(&all);
         net.drain();
         for revision in 1..=net.revision {
-            let total = ask(&net.subscribers, RevisionQuery::Exactly(Revision(revision)));
+            let total = ask(&net.subscribers, RevisionQuery::Exactly(&[Revision(revision)]));
             prop_assert_eq!(total.acked, total.concerned, "revision {}", revision);
         }
     }

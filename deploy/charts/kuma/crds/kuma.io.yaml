@@ -961,7 +961,7 @@ spec:
                               description: The time between two evaluations of all endpoints.
                               type: string
                             maxEjectionPercent:
-                              description: The maximum percentage of endpoints that are ejected at the same time.
+                              description: 'The maximum percentage of endpoints that are ejected at the same time. Default: 10, but at least one endpoint.'
                               format: int32
                               type: integer
                             slowResponseThreshold:
@@ -1119,7 +1119,7 @@ spec:
                               description: The time between two evaluations of all endpoints.
                               type: string
                             maxEjectionPercent:
-                              description: The maximum percentage of endpoints that are ejected at the same time.
+                              description: 'The maximum percentage of endpoints that are ejected at the same time. Default: 10, but at least one endpoint.'
                               format: int32
                               type: integer
                             slowResponseThreshold:
@@ -2468,7 +2468,7 @@ spec:
                           description: Checks with the gRPC health checking protocol.
                           properties:
                             authority:
-                              description: The `:authority` header of the request.
+                              description: 'The `:authority` header of the request. Default: the name of the service, or that of an external endpoint.'
                               type: string
                             disabled:
                               description: Disables gRPC checks.
@@ -6484,7 +6484,7 @@ spec:
                       description: The configuration to apply.
                       properties:
                         grpc:
-                          description: Retries of gRPC requests.
+                          description: Retries of gRPC requests, at ports with the protocol `grpc` or `http2`.
                           properties:
                             backOff:
                               description: The random delay before a retry. It grows exponentially.

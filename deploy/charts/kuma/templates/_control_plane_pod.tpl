@@ -169,7 +169,7 @@ spec:
   emptyDir: {}
 {{- if not (include "kuma.usesRaft" .) }}
 - name: data
-  emptyDir: {medium: Memory, sizeLimit: 16Mi}
+  emptyDir: {medium: Memory, sizeLimit: 64Mi}
 {{- end }}
 {{- if include "kuma.tls.isMounted" . }}
 - name: tls-cert

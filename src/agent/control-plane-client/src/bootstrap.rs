@@ -198,7 +198,7 @@ fn decode(body: &[u8], control_plane: &ControlPlaneAccess) -> Result<Bootstrap> 
         serde_json::from_slice(body).context("the control plane's response is not a bootstrap configuration")?;
     let yaml = STANDARD.decode(response.bootstrap).context("the bootstrap is not valid base64")?;
     let yaml = String::from_utf8(yaml).context("the bootstrap is not valid UTF-8")?;
-    let mut value = serde_saphyr::from_str(&yaml).context("the bootstrap is not valid YAML")?;
+    let mut value = model::yaml::read(&yaml).context("the bootstrap is not valid YAML")?;
     let server = XdsServer::take(&mut value, control_plane)?;
     let dataplane_address = response.kuma_sidecar_configuration.networking.address;
     Ok(Bootstrap { value, dataplane_address, server })

@@ -18,14 +18,14 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::{from_table, read_query, reply};
+use crate::answer::{Transport, encode, from_table, read_query, reply};
 use crate::counts::{self, Source};
 use crate::destination::peer_of;
 use crate::lookups::read_lookup;
 use crate::records::SharedRecords;
 use crate::resolv_conf::DNS_PORT;
 use crate::settings::DnsSettings;
-use crate::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
+use crate::upstream::{Recipient, Upstreams, read_framed, write_framed};
 use crate::waiting::WaitingQueries;
 
 /// The largest query that is taken over UDP.
@@ -157,7 +157,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, resolver: Resolver) -> Result<()> {
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => continue,
             Err(error) => return Err(error).context("could not read from the DNS socket"),
         };
-        let query = match resolver.look_up(&buffer[..len]) {
+        let query = match resolver.look_up(&buffer[..len], Transport::Udp) {
             None => continue,
             Some(Known::Answer(answer, None)) => {
                 send(&socket, client, &answer).await;
@@ -221,7 +221,7 @@ async fn serve_tcp(listener: LimitedListener, resolver: Resolver) -> Result<()> 
 
 async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, resolver: &Resolver) -> Result<()> {
     while let Some(bytes) = tokio::time::timeout(TCP_IDLE, read_framed(&mut stream)).await?? {
-        let answer = match resolver.look_up(&bytes) {
+        let answer = match resolver.look_up(&bytes, Transport::Tcp) {
             None => break,
             Some(Known::Answer(answer, loaded)) => {
                 OptionFuture::from(loaded).await;
@@ -239,14 +239,14 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, resolver: &Re
 
 impl Resolver {
     /// Looks a query up in the tables; `None` if the bytes are no DNS query.
-    fn look_up(&self, bytes: &[u8]) -> Option<Known> {
+    fn look_up(&self, bytes: &[u8], transport: Transport) -> Option<Known> {
         let begun = Instant::now();
         let query = read_query(bytes)?;
         let tables = [self.records.current(), self.records.current_instances()];
         let Some(answer) = tables.iter().find_map(|table| from_table(&query, table)) else {
             return Some(Known::Forward(query));
         };
-        let answer = answer.to_vec().ok()?;
+        let answer = encode(answer, &query, transport)?;
         let loaded = self.record(&query, Source::Local, &answer, begun);
         Some(Known::Answer(answer, loaded))
     }

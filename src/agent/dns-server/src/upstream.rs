@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::answer::response_code;
+use crate::answer::{Transport, response_code};
 use crate::resolv_conf::{ResolvConf, ResolvConfFile};
 
 /// The longest timeout that `resolv.conf` can set. Conntrack also forgets an unanswered query after this time.
@@ -32,13 +32,6 @@ const DUPLICATES_MAX: usize = 100;
 
 /// The largest answer that is taken over UDP.
 const DATAGRAM_LEN_MAX: usize = 65_535;
-
-/// How a query travels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Transport {
-    Udp,
-    Tcp,
-}
 
 /// Who gets a query.
 #[derive(Clone, Copy, Debug)]

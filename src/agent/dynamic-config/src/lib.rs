@@ -1,17 +1,24 @@
 //! Dynamic configuration: the control plane hands data to kuma-dp as direct responses of an Envoy
-//! listener on a Unix socket, and kuma-dp asks for it again and again.
+//! listener on a Unix socket, and kuma-dp asks for it when Envoy has got listeners.
 //!
 //! Asking is Kuma's protocol; it crosses a Unix socket on this machine and, thanks to ETags, moves no
-//! bytes when nothing changed.
+//! bytes when nothing changed. Envoy does not say when a listener takes effect, so the question is repeated with growing pauses.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use tokio::time::MissedTickBehavior;
+use background::scale_pause;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// How long one answer may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after the first round that follows a change. Each further one is three times the time since the change.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The longest pause after a failure, and if changes are not announced.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Receives one document of the dynamic configuration. `body` is `None` when the configuration was removed.
 pub trait DocumentHandler: Send + Sync {
@@ -36,7 +43,8 @@ struct Subscription {
 /// Polls the listener for all handlers.
 pub struct DocumentFetcher {
     http: reqwest::Client,
-    interval: Duration,
+    /// Changes when Envoy has answered listeners. It is closed if nothing sees these answers.
+    listeners: watch::Receiver<()>,
     subscriptions: Vec<Subscription>,
 }
 
@@ -45,34 +53,57 @@ impl DocumentFetcher {
     ///
     /// # Errors
     /// When no HTTP client can be made.
-    pub fn new(socket: &str, interval: Duration, handlers: Vec<Box<dyn DocumentHandler>>) -> Result<Self> {
+    pub fn new(socket: &str, listeners: watch::Receiver<()>, handlers: Vec<Box<dyn DocumentHandler>>) -> Result<Self> {
         let http = machine::http::local_client_builder()
             .timeout(REQUEST_TIMEOUT)
             .unix_socket(socket)
             .build()
             .context("could not make an HTTP client for dynamic configuration")?;
         let subscription = |handler| Subscription { handler, etag: None, configured: false };
-        Ok(Self { http, interval, subscriptions: handlers.into_iter().map(subscription).collect() })
+        Ok(Self { http, listeners, subscriptions: handlers.into_iter().map(subscription).collect() })
     }
 
     /// Asks until `stop`.
     pub async fn run(mut self, stop: CancellationToken) -> Result<()> {
-        let mut ticks = tokio::time::interval(self.interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
-                () = stop.cancelled() => return Ok(()),
-            }
-            for subscription in &mut self.subscriptions {
-                if let Err(error) = subscription.poll(&self.http).await {
-                    subscription.etag = None;
-                    let path = subscription.handler.path();
-                    tracing::warn!(path, error = format!("{error:#}"), "could not read the dynamic configuration");
+        let follow = async {
+            let mut changed_at = Instant::now();
+            loop {
+                let is_announced = self.listeners.has_changed().is_ok();
+                let pause = match self.read_all().await {
+                    Round::NoListener => scale_pause(changed_at, POLL_INTERVAL),
+                    Round::Complete if is_announced => (3 * changed_at.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX),
+                    Round::Complete | Round::Failed => POLL_INTERVAL,
+                };
+                tokio::select! {
+                    Ok(()) = self.listeners.changed() => changed_at = Instant::now(),
+                    () = sleep(pause) => {}
                 }
             }
-        }
+        };
+        stop.run_until_cancelled(follow).await.unwrap_or(Ok(()))
     }
+
+    async fn read_all(&mut self) -> Round {
+        let mut round = Round::Complete;
+        for subscription in &mut self.subscriptions {
+            let Err(error) = subscription.poll(&self.http).await else { continue };
+            if error.downcast_ref().is_some_and(reqwest::Error::is_connect) {
+                return Round::NoListener;
+            }
+            (subscription.etag, round) = (None, Round::Failed);
+            let path = subscription.handler.path();
+            tracing::warn!(path, error = format!("{error:#}"), "could not read the dynamic configuration");
+        }
+        round
+    }
+}
+
+/// The result of asking for all documents.
+enum Round {
+    Complete,
+    Failed,
+    /// Envoy is not up yet, or has no such listener (any more).
+    NoListener,
 }
 
 impl Subscription {
@@ -81,12 +112,7 @@ impl Subscription {
         if let Some(etag) = &self.etag {
             request = request.header("If-None-Match", etag);
         }
-        let response = match request.send().await {
-            Ok(response) => response,
-            // Envoy is not up yet, or has no such listener (any more).
-            Err(error) if error.is_connect() => return Ok(()),
-            Err(error) => return Err(error.into()),
-        };
+        let response = request.send().await?;
         match response.status().as_u16() {
             304 => Ok(()),
             404 => {
@@ -160,14 +186,17 @@ mod tests {
         let seen = watch::Sender::new(Vec::new());
         let handlers: Vec<Box<dyn DocumentHandler>> = vec![Box::new(Recorder(seen.clone()))];
         let stop = CancellationToken::new();
-        let fetcher = DocumentFetcher::new(socket.to_str().unwrap(), Duration::from_millis(5), handlers).unwrap();
+        let (listeners, changes) = watch::channel(());
+        let fetcher = DocumentFetcher::new(socket.to_str().unwrap(), changes, handlers).unwrap();
         let running = tokio::spawn(fetcher.run(stop.clone()));
 
         unchanged.subscribe().wait_for(|n| *n >= 2).await.unwrap();
         assert_eq!(*seen.borrow(), [Some("one".to_owned())]);
         *body.lock().unwrap() = Some("two");
+        listeners.send_replace(());
         seen.subscribe().wait_for(|s| s.len() == 2).await.unwrap();
         *body.lock().unwrap() = None;
+        listeners.send_replace(());
         seen.subscribe().wait_for(|s| s.len() == 3).await.unwrap();
         assert_eq!(seen.borrow()[1..], [Some("two".to_owned()), None]);
         stop.cancel();

@@ -2,7 +2,7 @@
 //! in Envoy, so it gets neither the credentials nor the environment of `kuma-dp`.
 //!
 //! ```text
-//! binary --> Invocation --> kuma-dp exec-envoy (confinement) --> Envoy <-- AdminClient <-- connections, heap
+//! binary --> Invocation --> kuma-dp exec-envoy (confinement) --> Envoy <-- AdminClient <-- connections, health_checks, heap
 //! ```
 //!
 //! [`workers`], [`connection_limit`] and [`source_address`] choose and check its settings before it starts.
@@ -13,6 +13,7 @@ pub mod confinement;
 pub mod connection_limit;
 pub mod connections;
 mod environment;
+pub mod health_checks;
 pub mod heap;
 mod log;
 mod process;

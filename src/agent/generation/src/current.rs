@@ -73,7 +73,7 @@ impl Generation {
         if let Some(text) = self.input.get() {
             return Ok(text.clone());
         }
-        let text = std::io::read_to_string(std::io::stdin()).context("could not read standard input")?;
+        let text = text_files::read_from(std::io::stdin()).context("could not read standard input")?;
         Ok(self.input.get_or_init(|| text).clone())
     }
 

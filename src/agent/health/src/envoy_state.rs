@@ -3,10 +3,12 @@
 //! The main thread of Envoy serves the admin API and applies configuration, which can take minutes in a large mesh. Its workers
 //! serve traffic meanwhile. So the last answer holds while the main thread uses the CPU.
 
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Result;
+use background::Backoff;
 use envoy_process::{AdminAddress, AdminClient};
 use http::StatusCode;
 use tokio::sync::{Semaphore, watch};
@@ -19,6 +21,10 @@ const BUSY_MAX: Duration = Duration::from_mins(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Envoy is frozen after so many times [`ANSWER_WAIT`] without a sign of life.
 const MISSES_MAX: u32 = 5;
+/// The pauses between the checks of a worker that is awake.
+const WORKER_CHECKS: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(20));
+/// The CPU time, in ticks of 10 ms, after which a worker that never sleeps has applied a change.
+const WORKER_TICKS: u64 = 3;
 
 /// The status and text of `/ready`.
 pub(crate) type ReadyAnswer = (StatusCode, String);
@@ -58,6 +64,24 @@ impl EnvoyState {
         }
     }
 
+    /// Returns when each worker has applied what the main thread has passed to it so far.
+    ///
+    /// That wakes the worker. So it is done when it sleeps again, or has had the CPU for many turns of its event loop.
+    pub(crate) async fn wait_for_workers(&self) {
+        let threads = self.process_id.get().and_then(|id| std::fs::read_dir(format!("/proc/{id}/task")).ok());
+        let paths = threads.into_iter().flatten().flatten().map(|thread| thread.path().join("stat"));
+        let mut busy = Vec::from_iter(paths.filter_map(|path| Some((ThreadActivity::read(&path)?, path))));
+        busy.retain(|(first, _)| first.is_worker && !first.is_sleeping);
+        let mut backoff = WORKER_CHECKS;
+        while !busy.is_empty() {
+            tokio::time::sleep(backoff.next_pause()).await;
+            let is_behind = |now: ThreadActivity, first: &ThreadActivity| {
+                !now.is_sleeping && now.cpu_ticks < first.cpu_ticks + WORKER_TICKS
+            };
+            busy.retain(|(first, path)| ThreadActivity::read(path).is_some_and(|now| is_behind(now, first)));
+        }
+    }
+
     /// Whether a request ends, or the main thread works meanwhile.
     async fn shows_life(&self) -> bool {
         let mut answers = self.last.subscribe();
@@ -78,7 +102,7 @@ impl EnvoyState {
 
     fn main_thread(&self) -> Option<ThreadActivity> {
         let id = self.process_id.get()?;
-        ThreadActivity::parse(&std::fs::read_to_string(format!("/proc/{id}/task/{id}/stat")).ok()?)
+        ThreadActivity::read(Path::new(&format!("/proc/{id}/task/{id}/stat")))
     }
 }
 
@@ -91,16 +115,26 @@ async fn read(admin: &AdminClient) -> Result<ReadyAnswer> {
 struct ThreadActivity {
     /// Whether the thread runs, or waits for a CPU, as it does under a CPU limit.
     is_runnable: bool,
+    /// Whether it waits for an event. A stopped thread neither runs nor sleeps.
+    is_sleeping: bool,
+    is_worker: bool,
     cpu_ticks: u64,
 }
 
 impl ThreadActivity {
-    /// Reads `state`, `utime` and `stime` of `proc_pid_stat(5)`.
-    fn parse(stat: &str) -> Option<Self> {
-        let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-        let is_runnable = fields.next()? == "R";
+    /// Reads `comm`, `state`, `utime` and `stime` of `proc_pid_stat(5)`.
+    fn read(path: &Path) -> Option<Self> {
+        let stat = std::fs::read_to_string(path).ok()?;
+        let (name, fields) = stat.rsplit_once(") ")?;
+        let mut fields = fields.split(' ');
+        let state = fields.next()?;
         let cpu_ticks = fields.skip(10).take(2).map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<u64>>()?;
-        Some(Self { is_runnable, cpu_ticks })
+        Some(Self {
+            is_runnable: state == "R",
+            is_sleeping: state == "S",
+            is_worker: name.contains("(wrk:"),
+            cpu_ticks,
+        })
     }
 
     fn has_worked_since(self, before: Self) -> bool {
@@ -110,6 +144,7 @@ impl ThreadActivity {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::process::Stdio;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use nix::sys::signal::{Signal, kill};
@@ -138,5 +173,22 @@ mod tests {
         kill(id, Signal::SIGSTOP).unwrap();
         waitpid(id, Some(WaitPidFlag::WUNTRACED)).unwrap();
         assert_eq!(envoy.ask().await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_is_applied_when_each_worker_sleeps_or_has_worked() {
+        for script in ["read -r _", "while :; do :; done"] {
+            let script = format!("printf wrk:worker_0 > /proc/$$/comm; kill -STOP $$; {script}");
+            let mut command = tokio::process::Command::new("sh");
+            let worker = command.args(["-c", &script]).stdin(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            let envoy = EnvoyState::new(&AdminAddress::Socket("unused".to_owned())).unwrap();
+            let id = *envoy.process_id.get_or_init(|| worker.id().unwrap());
+            let id = nix::unistd::Pid::from_raw(id.try_into().unwrap());
+            waitpid(id, Some(WaitPidFlag::WUNTRACED)).unwrap();
+            let mut applied = std::pin::pin!(envoy.wait_for_workers());
+            assert!(tokio::time::timeout(Duration::from_secs(10), &mut applied).await.is_err(), "{script}");
+            kill(id, Signal::SIGCONT).unwrap();
+            applied.await;
+        }
     }
 }

@@ -14,6 +14,7 @@ use axum::middleware::{self, Next};
 use axum::response::IntoResponse;
 use axum::routing::any;
 use axum::{Extension, Router};
+use background::scale_pause;
 use envoy_process::{AdminAddress, AdminClient};
 use generation::{Generation, Phase};
 use logging::SystemdState;
@@ -106,6 +107,19 @@ impl Readiness {
         }
     }
 
+    /// Returns when Envoy's workers use what its main thread has acknowledged so far.
+    pub async fn wait_for_workers(&self) {
+        if let Some(envoy) = &self.envoy {
+            envoy.wait_for_workers().await;
+        }
+    }
+
+    /// Whether Envoy is known not to serve traffic.
+    pub async fn is_envoy_waiting(&self) -> bool {
+        let Some(envoy) = &self.envoy else { return false };
+        !envoy.ask().await.is_some_and(|(status, _)| status.is_success())
+    }
+
     /// From now on the proxy is not ready any more.
     pub fn terminate(&self) {
         self.terminating.cancel();
@@ -166,6 +180,7 @@ impl Readiness {
     /// Keeps the status in systemd current until the proxy terminates.
     pub async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
         let generation = Generation::current();
+        let start = Instant::now();
         while SystemdState::is_watched() || generation.phase() == Phase::Starting {
             let mut is_ready = self.is_ready().await;
             // `state` asks Envoy only on a Unix socket.
@@ -189,7 +204,8 @@ impl Readiness {
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
             generation.report_status(state, text);
-            tokio::time::sleep(state.check_interval()).await;
+            let interval = state.check_interval();
+            tokio::time::sleep(if is_ready { interval } else { scale_pause(start, interval) }).await;
         }
     }
 

@@ -239,7 +239,7 @@ impl StateDir {
     /// The last Dataplane file with which the proxy has run. Root must read it as the user of the proxy.
     pub(crate) fn accepted_dataplane(&self, proxy: &JoinedProxy) -> Option<DataplaneFile> {
         let text = String::from_utf8(read(&self.accepted_dataplane_file()).ok()??).ok()?;
-        DataplaneFile::parse(proxy.flags.dataplane_file.as_ref()?, text).ok()
+        DataplaneFile::parse_accepted(proxy.flags.dataplane_file.as_ref()?, text).ok()
     }
 
     pub(crate) fn save_proxy(&self, proxy: &JoinedProxy) -> Result<()> {

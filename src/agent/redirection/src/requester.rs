@@ -62,10 +62,11 @@ impl RedirectRequester {
             tokio::select! {
                 changed = self.table.changed() => {
                     changed.ok()?;
-                    let known = self.table.borrow_and_update().clone().unwrap_or_default();
-                    (self.publish_names)(&known);
+                    let table = self.table.borrow_and_update();
+                    let known = table.as_ref()?;
+                    (self.publish_names)(known);
                     request.unreachable.retain(|instance| known.ports.contains(instance));
-                    request.instances = known.ports;
+                    request.instances.clone_from(&known.ports);
                 }
                 Some(instance) = self.failures.recv() => {
                     if request.instances.contains(&instance) && suspects.insert(instance) {

@@ -29,9 +29,10 @@ pub fn open_work_dir(configured: &str, mesh: &str, name: &str) -> Result<PathBuf
     Ok(work_dir().insert(WorkDir::for_proxy(configured, mesh, name).context("--work-dir")?).path().to_owned())
 }
 
-/// Listens to SIGTERM, SIGINT and SIGUSR2.
+/// Listens to SIGTERM, SIGINT and SIGUSR2. SIGUSR1 has no effect afterwards: logrotate sends it, but logs follow a rename anyway.
 fn listen_to_signals() -> Result<[Signal; 3]> {
     let listen = |kind| signal(kind).context("could not listen to signals");
+    drop(listen(SignalKind::user_defined1())?);
     Ok([listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?, listen(SignalKind::user_defined2())?])
 }
 

@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio_util::sync::CancellationToken;
 
+use crate::{LossReporter, MeshReceivers};
 use backend::Backend;
 
 /// One line of Envoy's log.
@@ -26,13 +27,13 @@ struct Line {
 ///
 /// # Errors
 /// When the pipe does not exist, or cannot be read.
-pub async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
+pub async fn run(path: PathBuf, receivers: MeshReceivers, losses: LossReporter, stop: CancellationToken) -> Result<()> {
     let reader = pipe::OpenOptions::new()
         .read_write(true)
         .open_receiver(&path)
         .with_context(|| format!("could not open {}", path.display()))?;
     let mut lines = BufReader::new(reader).split(b'\n');
-    let mut backends = Backends::default();
+    let mut backends = Backends { by_address: BTreeMap::new(), receivers, losses };
     loop {
         tokio::select! {
             line = lines.next_segment() => match line.context("could not read the access log pipe")? {
@@ -44,9 +45,11 @@ pub async fn run(path: PathBuf, stop: CancellationToken) -> Result<()> {
     }
 }
 
-/// The backends by their addresses.
-#[derive(Default)]
-struct Backends(BTreeMap<String, Backend>);
+struct Backends {
+    by_address: BTreeMap<String, Backend>,
+    receivers: MeshReceivers,
+    losses: LossReporter,
+}
 
 impl Backends {
     /// Never waits: while the pipe is full, Envoy writes none of its logs, and keeps them all in memory.
@@ -55,10 +58,11 @@ impl Backends {
             tracing::warn!("dropping a malformed access log line");
             return;
         };
-        if !self.0.contains_key(&address) {
-            self.0.retain(|_, backend| !backend.is_unused());
+        if !self.by_address.contains_key(&address) {
+            self.by_address.retain(|_, backend| !backend.is_unused());
         }
-        self.0.entry(address).or_insert_with_key(|address| Backend::start(address)).send(message);
+        let start = |address: &String| Backend::start(address, &self.receivers, &self.losses);
+        self.by_address.entry(address).or_insert_with_key(start).send(message);
     }
 }
 
@@ -101,7 +105,8 @@ mod tests {
         let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = backend.local_addr().unwrap();
         let stop = CancellationToken::new();
-        let running = tokio::spawn(run(path.clone(), stop.clone()));
+        let running =
+            tokio::spawn(run(path.clone(), MeshReceivers::default(), LossReporter::new(|_, _| ()), stop.clone()));
         let write = async |message: &str| {
             let line = format!("{{\"address\":\"{address}\",\"message\":\"{message}\"}}\n");
             let attempt = async || Ok(pipe::OpenOptions::new().open_sender(&path)?.write_all(line.as_bytes()).await?);
@@ -118,10 +123,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn lines_that_envoy_takes_for_a_receiver_that_refuses_them_are_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let envoy = tokio::net::UnixListener::bind(dir.path().join("logs.sock")).unwrap();
+        let receivers = MeshReceivers::new(dir.path().to_str().unwrap());
+        dynamic_config::DocumentHandler::changed(&receivers, Some(br#"{"logs.mesh:1": "logs"}"#)).unwrap();
+        let (reported, mut losses) = tokio::sync::mpsc::unbounded_channel();
+        let reporter = LossReporter::new(move |what, why| drop(reported.send(format!("{what}: {why}"))));
+        let mut backends = Backends { by_address: BTreeMap::new(), receivers, losses: reporter };
+        backends.forward("logs.mesh:1;one");
+        backends.forward("logs.mesh:1;two");
+        envoy.accept().await.unwrap().0.read_exact(&mut [0; 8]).await.unwrap();
+        assert!(losses.recv().await.unwrap().contains("closed at once"));
+    }
+
+    #[tokio::test]
     async fn a_backend_that_does_not_read_keeps_no_other_back() {
         let stalled = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let healthy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut backends = Backends::default();
+        let (reported, losses) = std::sync::mpsc::channel();
+        let reporter = LossReporter::new(move |what, why| drop(reported.send(format!("{what}: {why}"))));
+        let mut backends =
+            Backends { by_address: BTreeMap::new(), receivers: MeshReceivers::default(), losses: reporter };
         let long = format!("{};{}", stalled.local_addr().unwrap(), "a".repeat(1 << 20));
         for _ in 0..64 {
             backends.forward(&long);
@@ -132,6 +155,7 @@ mod tests {
         healthy.accept().await.unwrap().0.read_exact(&mut received).await.unwrap();
         assert_eq!(&received, b"text\n");
 
+        assert!(losses.try_recv().unwrap().ends_with("the backend is too slow"));
         drop(backends);
         let kept = tokio::io::copy(&mut stalled.accept().await.unwrap().0, &mut tokio::io::sink()).await.unwrap();
         assert!((1 << 20..32 << 20).contains(&kept), "{kept} bytes were in its queue and its socket");

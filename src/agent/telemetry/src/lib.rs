@@ -8,9 +8,14 @@
 //! | `otel` | sends access logs, traces and metrics to OpenTelemetry collectors |
 
 pub mod access_log;
+mod losses;
 mod metrics;
 mod otel;
+mod receivers;
 mod sources;
 
+pub use crate::losses::LossReporter;
 pub use crate::metrics::OwnMetrics;
+pub use crate::otel::OtelEnvironment;
+pub use crate::receivers::MeshReceivers;
 pub use crate::sources::TelemetrySources;

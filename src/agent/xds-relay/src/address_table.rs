@@ -1,15 +1,18 @@
 //! Reads the instances in the address table that Envoy has accepted, so that only addresses which Envoy knows are redirected.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use model::instances::KnownInstances;
 use tokio::sync::watch;
 
 use crate::cache::ConfigRecorder;
 
-/// Publishes the table whenever it changes.
+/// Publishes the table whenever it changes. Only changed shards are read.
 #[derive(Default)]
 pub struct AddressTableReader {
-    shards: Option<Vec<Bytes>>,
+    /// By their addresses in memory.
+    shards: Option<BTreeMap<usize, Bytes>>,
     known: watch::Sender<Option<KnownInstances>>,
 }
 
@@ -21,17 +24,22 @@ impl AddressTableReader {
 
     /// Does nothing without a subscriber.
     pub(crate) fn update(&mut self, recorder: &ConfigRecorder) {
-        // An unchanged shard keeps its place in memory, because `shards` refers to it.
-        let is_same = |shards: &Vec<Bytes>| {
-            shards.iter().map(|shard| shard.as_ptr()).eq(recorder.list_address_shards().map(|shard| shard.as_ptr()))
-        };
-        if self.known.is_closed() || self.shards.as_ref().map_or_else(|| !recorder.is_complete(), is_same) {
+        if self.known.is_closed() || self.shards.is_none() && !recorder.is_complete() {
             return;
         }
-        let mut known = KnownInstances::default();
-        for shard in self.shards.insert(recorder.list_address_shards().cloned().collect()) {
-            known.read(&String::from_utf8_lossy(shard));
+        // An unchanged shard keeps its place in memory, because `shards` refers to it.
+        let current = BTreeMap::from_iter(recorder.list_address_shards().map(|it| (it.as_ptr().addr(), it.clone())));
+        let previous = self.shards.take();
+        if previous.as_ref().is_none_or(|previous| !previous.keys().eq(current.keys())) {
+            let previous = previous.unwrap_or_default();
+            let [removed, added] = [(&previous, &current), (&current, &previous)].map(|(own, other)| {
+                let mut known = KnownInstances::default();
+                let changed = own.iter().filter(|(address, _)| !other.contains_key(address));
+                changed.for_each(|(_, shard)| known.read(&String::from_utf8_lossy(shard)));
+                known
+            });
+            self.known.send_modify(|known| known.get_or_insert_default().replace(&removed, added));
         }
-        self.known.send_replace(Some(known));
+        self.shards = Some(current);
     }
 }

@@ -7,8 +7,8 @@ use background::Backoff;
 use bytes::Bytes;
 use control_plane_client::{StreamStatus, is_refusal};
 use envoy_process::confinement::LogFiles;
-use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+use futures::{Stream, StreamExt};
 use generation::Generation;
 use health::readiness::Readiness;
 use prost::Message;
@@ -20,7 +20,7 @@ use crate::address_table::AddressTableReader;
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder};
 use crate::calls::CallReporter;
 use crate::codec::AdsCall;
-use crate::messages::{DiscoveryRequest, DiscoveryResponse};
+use crate::messages::{DiscoveryRequest, DiscoveryResponse, ENDPOINTS, LISTENERS};
 use crate::reloads::ListenerEdits;
 use crate::spire::SpireRelay;
 use crate::upstream::{XdsConnection, XdsDialer};
@@ -34,7 +34,7 @@ const CONNECTION_WAIT: Duration = Duration::from_secs(1);
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long Envoy may take to answer the last responses of a control plane that is gone.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// An Envoy that has answered its listeners, and requests nothing for this long, has all that it needs.
+/// If Envoy has answered its listeners, and requests nothing for this long, it tries the control plane again.
 const REPLAY_IDLE: Duration = Duration::from_millis(200);
 /// An Envoy that makes no progress with the cache for this long tries the control plane again.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,6 +44,7 @@ pub(crate) struct AdsRelay {
     pub(crate) calls: UnboundedReceiver<AdsCall>,
     pub(crate) dialer: XdsDialer,
     pub(crate) connection: watch::Sender<Option<XdsConnection>>,
+    pub(crate) listeners: watch::Sender<()>,
     pub(crate) status: StreamStatus,
     pub(crate) readiness: Arc<Readiness>,
     pub(crate) recorder: ConfigRecorder,
@@ -137,10 +138,10 @@ impl AdsRelay {
     /// plane reports as applied survives a crash.
     async fn forward(&mut self, call: &mut AdsCall, connection: XdsConnection) -> Attempt {
         // Kuma 2 can use the state-of-the-world protocol, which is not cached.
-        let is_delta = call.method.path().ends_with("/DeltaAggregatedResources");
+        let is_delta = call.is_delta();
         let (requests, receiver) = unbounded();
         let standby_key = connection.standby_key;
-        let mut responses = connection.call(call.method.clone(), receiver);
+        let mut responses = connection.call(call.method.clone(), follow_workers(receiver, Arc::clone(&self.readiness)));
         let readiness = Arc::clone(&self.readiness);
         let mut frozen = Box::pin(readiness.wait_until_frozen());
         let mut was_served = false;
@@ -151,6 +152,8 @@ impl AdsRelay {
                     if is_delta {
                         self.record(&request).await;
                         self.remove_gate(call);
+                    } else {
+                        self.listeners.send_replace(());
                     }
                     // If this fails, the responses end with the reason.
                     drop(requests.unbounded_send(request));
@@ -195,6 +198,9 @@ impl AdsRelay {
         self.edits.check_request(request);
         self.recorder.record_request(request);
         self.addresses.update(&self.recorder);
+        if request.type_url == LISTENERS {
+            self.listeners.send_replace(());
+        }
         self.readiness.set_rejection(self.recorder.find_blocking_rejection());
     }
 
@@ -243,7 +249,23 @@ impl AdsRelay {
         call.send(Err(Status::unavailable("kuma-dp has sent the cached configuration")));
         self.recorder.end_stream();
         self.recorder.discard_change();
-        self.fallback = (!is_complete).then_some(fallback);
+        self.fallback = (!is_complete || self.readiness.is_envoy_waiting().await).then_some(fallback);
         Some(())
     }
+}
+
+/// Delays each answer until Envoy's workers use the change, because its main thread answers before that. No step of the control
+/// plane depends on endpoints, and they change often.
+fn follow_workers(requests: impl Stream<Item = Bytes>, readiness: Arc<Readiness>) -> impl Stream<Item = Bytes> {
+    requests.then(move |request| {
+        let readiness = Arc::clone(&readiness);
+        async move {
+            if DiscoveryRequest::decode(request.clone())
+                .is_ok_and(|it| !it.nonce.is_empty() && it.type_url != ENDPOINTS)
+            {
+                readiness.wait_for_workers().await;
+            }
+            request
+        }
+    })
 }

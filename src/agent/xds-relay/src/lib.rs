@@ -2,17 +2,18 @@
 //! control plane, can start without one, and gets a service only at its first use.
 //!
 //! ```text
-//! Envoy <-> socket <-> on_demand <-> ads <-> upstream <-> control plane
-//!                                   cache
+//! Envoy <-> socket <-> on_demand <-> kept_listeners <-> ads <-> upstream <-> control plane
+//!                                                      cache
 //! ```
 //!
-//! Messages are forwarded unchanged (except in `reloads.rs`, `spire.rs`, `health_reports.rs` and `on_demand`), and each stream of Envoy is one
+//! Messages are forwarded unchanged (except in `reloads.rs`, `spire.rs`, `health_reports.rs`, `kept_listeners` and `on_demand`), and each stream of Envoy is one
 //! stream to the control plane. A zone ingress can get its configuration from a [`LocalReplica`] instead. Start with `setup.rs`.
 //!
 //! | directory | what it contains |
 //! |---|---|
 //! | `cache` | the last configuration on disk, for a start without a control plane |
 //! | `calls` | reports about the calls of the application, which travel on the same stream |
+//! | `kept_listeners` | keeps connections open when a service gets another port name or address |
 //! | `on_demand` | gives Envoy a service only when the workload first uses it |
 
 mod address_table;
@@ -21,6 +22,7 @@ mod cache;
 mod calls;
 mod codec;
 mod health_reports;
+mod kept_listeners;
 mod messages;
 mod monitor;
 mod on_demand;

@@ -1,11 +1,17 @@
 //! The fields of delta xDS that the cache and the relay read, with the numbers of Envoy's `discovery.proto` and `secret.proto`.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
+use envoy_types::pb::envoy::config::core::v3::address::Address;
+use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
+use envoy_types::pb::envoy::config::listener::v3::Listener;
+use envoy_types::pb::envoy::service::discovery::v3::Resource;
+use envoy_types::pb::google::protobuf::Any;
 use identity::x509::{first_certificate, validity_period};
 use model::Timestamp;
-use prost::Message;
+use prost::{Message, Name};
 
 /// The cluster by which Envoy reaches kuma-dp.
 pub(crate) const RELAY_CLUSTER: &str = "system_ads";
@@ -72,7 +78,7 @@ pub(crate) struct DiscoveryResponse {
 }
 
 /// A `Resource` without its content.
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(crate) struct ResourceId {
     #[prost(string, tag = "1")]
     pub(crate) version: String,
@@ -85,6 +91,32 @@ impl ResourceId {
     pub(crate) fn read(resource: &[u8]) -> Self {
         Self::decode(resource).unwrap_or_default()
     }
+}
+
+/// The message in a `Resource`; `None` if it is malformed, or has another type.
+pub(crate) fn read_content<M: Message + Name + Default>(resource: &[u8]) -> Option<M> {
+    unpack(&Resource::decode(resource).ok()?.resource?)
+}
+
+pub(crate) fn unpack<M: Message + Name + Default>(packed: &Any) -> Option<M> {
+    (packed.type_url == M::type_url()).then(|| M::decode(packed.value.as_slice()).ok())?
+}
+
+pub(crate) fn pack<M: Message + Name>(message: &M) -> Any {
+    Any { type_url: M::type_url(), value: message.encode_to_vec() }
+}
+
+/// Encodes a `Resource`.
+pub(crate) fn encode_resource<M: Message + Name>(name: String, version: String, content: &M) -> Bytes {
+    Resource { name, version, resource: Some(pack(content)), ..Resource::default() }.encode_to_vec().into()
+}
+
+/// `None` unless the listener has exactly one address, which is that of a TCP socket.
+pub(crate) fn read_address(listener: &Listener) -> Option<SocketAddr> {
+    let Address::SocketAddress(socket) = listener.address.as_ref()?.address.as_ref()? else { return None };
+    let PortSpecifier::PortValue(port) = socket.port_specifier.as_ref()? else { return None };
+    let address = SocketAddr::new(socket.address.parse().ok()?, u16::try_from(*port).ok()?);
+    listener.additional_addresses.is_empty().then_some(address)
 }
 
 /// Any message whose first fields are strings, bytes or messages.

@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::get;
+use background::scale_pause;
 use control_plane_client::ProxyClient;
 use envoy_process::AdminClient;
 use health::ServiceProbes;
@@ -28,8 +29,8 @@ const PATH: &str = "/service-check";
 
 /// How long the control plane holds a request with `wait=true`.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
-/// The pause between two requests.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The longest pause between two requests.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// By how much a control plane that does not answer delays readiness.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than a control plane holds instances back while many start at once.
@@ -94,8 +95,9 @@ impl ServiceCheck {
 
     /// Waits neither for an unreachable control plane nor for the application, which may itself wait for the proxy.
     async fn wait(&self, envoy: &AdminClient, readiness: &Readiness) {
+        let launch = Instant::now();
         while !envoy.get("/ready").await.is_ok_and(|answer| answer.status().is_success()) {
-            sleep(PAUSE).await;
+            sleep(scale_pause(launch, PAUSE_MAX)).await;
         }
         let start = Instant::now();
         // The first answer is not held back, because it tells which probes the application may be failing.
@@ -104,7 +106,7 @@ impl ServiceCheck {
             match self.confirm(std::mem::replace(&mut is_repeated, true)).await {
                 Ok(()) | Err(Unconfirmed::Unsupported) => return,
                 Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) if start.elapsed() >= WAIT_MAX => break,
-                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(PAUSE).await,
+                Err(Unconfirmed::Pending | Unconfirmed::NotRedirected(_)) => sleep(scale_pause(start, PAUSE_MAX)).await,
                 Err(why @ (Unconfirmed::ProbeFailed(_) | Unconfirmed::Drained(_))) => {
                     return tracing::info!("the proxy is ready, but gets no calls: {why}");
                 }

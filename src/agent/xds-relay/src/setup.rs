@@ -18,6 +18,7 @@ use crate::address_table::AddressTableReader;
 use crate::ads::AdsRelay;
 use crate::cache::{ConfigCache, ConfigRecorder};
 use crate::calls::CallReporter;
+use crate::kept_listeners::keep_listeners;
 use crate::messages::RELAY_CLUSTER;
 use crate::on_demand::{ServiceLoader, add_reentry_listener, filter_streams};
 use crate::reloads::ListenerEdits;
@@ -32,6 +33,8 @@ pub struct XdsSource {
     server: LocalServer,
     /// The current connection of the relay. It stays `None` with an ingress replica.
     pub(crate) connection: watch::Sender<Option<XdsConnection>>,
+    /// Changes when Envoy has answered listeners. It is dropped with an ingress replica, to which Envoy answers directly.
+    listeners: watch::Sender<()>,
     /// With the work directory; `None` if Envoy gets all services.
     on_demand: Option<(ServiceLoader, PathBuf)>,
 }
@@ -56,16 +59,23 @@ impl XdsSource {
         work_dir: &Path,
     ) -> Result<Self> {
         let connection = watch::Sender::new(None);
+        let listeners = watch::Sender::new(());
         if let Some(replica) = replica {
             LocalReplica::edit_bootstrap(&mut bootstrap.value);
             use_socket(&mut bootstrap.value, &replica.socket(), None);
-            return Ok(Self { cache, server: LocalServer::Replica(replica), connection, on_demand: None });
+            return Ok(Self { cache, server: LocalServer::Replica(replica), connection, listeners, on_demand: None });
         }
         let socket = RelaySocket::bind(work_dir)?;
         use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
         let dialer = XdsDialer::new(control_plane.clone(), credentials.clone(), bootstrap.server.clone());
         let spire = SpireRelay::new(work_dir, spire_agent_user);
-        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer), spire), connection, on_demand: None })
+        Ok(Self {
+            cache,
+            server: LocalServer::Relay(socket, Box::new(dialer), spire),
+            connection,
+            listeners,
+            on_demand: None,
+        })
     }
 
     /// Lets Envoy load services at their first use, if the bootstrap has the runtime layer by which a control plane allows that, and
@@ -84,6 +94,11 @@ impl XdsSource {
         }
     }
 
+    /// Changes when Envoy has answered listeners. It is closed if that is not known.
+    pub fn watch_listeners(&self) -> watch::Receiver<()> {
+        self.listeners.subscribe()
+    }
+
     /// Starts serving Envoy and writing the cache.
     pub fn start(
         self,
@@ -100,8 +115,10 @@ impl XdsSource {
         readiness.set_cached(None);
         match self.server {
             LocalServer::Relay(socket, dialer, spire) => {
-                let (mut sender, calls) = unbounded();
+                let (to_relay, calls) = unbounded();
+                let (mut sender, streams) = unbounded();
                 let loader = self.on_demand.as_ref().map(|(loader, _)| loader.clone()).unwrap_or_default();
+                let keeper = keep_listeners(streams, to_relay, loader.clone());
                 if let Some((loader, work_dir)) = self.on_demand {
                     let (to_filter, streams) = unbounded();
                     let filter =
@@ -120,6 +137,7 @@ impl XdsSource {
                     calls,
                     dialer,
                     connection: self.connection,
+                    listeners: self.listeners,
                     status,
                     readiness,
                     recorder,
@@ -131,9 +149,9 @@ impl XdsSource {
                     cache,
                     fallback,
                 };
-                let both = Box::pin(futures::future::join(socket.serve(sender, current, loader), relay.run()));
+                let all = Box::pin(futures::future::join3(socket.serve(sender, current, loader), keeper, relay.run()));
                 components.add("xds-relay", async move {
-                    stop.run_until_cancelled(both).await;
+                    stop.run_until_cancelled(all).await;
                     Ok(())
                 });
             }

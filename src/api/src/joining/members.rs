@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::middleware::map_request;
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::AUTHORIZATION;
 use join_client::JoinRefusal;
-use join_client::messages::{CA_PATH, LEAVE_PATH, REDEEM_PATH, RENEW_PATH};
+use join_client::messages::{CA_PATH, LEAVE_PATH, MemberProof, REDEEM_PATH, RENEW_PATH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use server::limits::Client;
@@ -23,6 +24,8 @@ use crate::state::ApiState;
 
 /// Enough for a zone with a thousand meshes. A longer request is refused before it is parsed.
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
+/// Half of the time for which `kuma-dp leave` waits for the answer.
+const LEAVE_WAIT: Duration = Duration::from_secs(10);
 
 /// The routes. The caller adds the limits for anonymous clients.
 pub fn router(api: &Arc<ApiState>) -> Router {
@@ -39,7 +42,15 @@ pub fn router(api: &Arc<ApiState>) -> Router {
             RENEW_PATH,
             handler(api, |api, proof, _| async move { api.joining.renew(proof, || replica_hosts(&api)).await }),
         )
-        .route(LEAVE_PATH, handler(api, |api, proof, _| async move { api.joining.leave(proof).await }))
+        .route(LEAVE_PATH, handler(api, |api, proof, _| async move { leave(&api, proof).await }))
+}
+
+/// Answers when callers no longer use mTLS for the machine, which then stops its proxy.
+async fn leave(api: &ApiState, proof: MemberProof) -> Result<(), JoinRefusal> {
+    if api.joining.leave(proof).await? && !api.status.propagation.settle(LEAVE_WAIT).await {
+        tracing::warn!("a machine leaves before all proxies know that; see kumactl check");
+    }
+    Ok(())
 }
 
 /// Lets members that a restore has lost return with their first request to these routes, which then check the token as usual.

@@ -1,5 +1,7 @@
 //! Assembles the OpenAPI 3.1 document.
 
+use std::collections::BTreeSet;
+
 use http::Method;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
@@ -27,8 +29,15 @@ pub(crate) fn generate<'a>(operations: impl Iterator<Item = &'a RestOperation>) 
     let mut schemas = NamedSchemas::new();
     let mut paths = json!({});
     let mut tags = Vec::new();
-    for operation in operations.filter(|operation| !operation.always_fails) {
-        paths[&operation.path][operation.method.as_str().to_lowercase()] = describe(operation, &mut schemas);
+    let operations = Vec::from_iter(operations.filter(|operation| !operation.always_fails));
+    let current =
+        BTreeSet::from_iter(operations.iter().filter(|it| it.path.contains("/_")).map(|it| name_function(it)));
+    for operation in operations {
+        let mut described = describe(operation, &mut schemas);
+        if !operation.path.contains("/_") && current.contains(&name_function(operation)) {
+            described["operationId"] = format!("{}_legacy", name_function(operation)).into();
+        }
+        paths[&operation.path][operation.method.as_str().to_lowercase()] = described;
         let tag = json!({"name": operation.section});
         if !tags.contains(&tag) {
             tags.push(tag);
@@ -55,6 +64,12 @@ pub(crate) fn generate<'a>(operations: impl Iterator<Item = &'a RestOperation>) 
             "schemas": schemas.finish(),
         },
     })
+}
+
+/// The name that generators of clients give an operation. It is the same for `/_policies` and Kuma's older `/policies`.
+fn name_function(operation: &RestOperation) -> String {
+    let words = operation.path.split(|it: char| !it.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    Vec::from_iter([operation.method.as_str()].into_iter().chain(words)).join("_").to_lowercase()
 }
 
 fn describe(operation: &RestOperation, schemas: &mut NamedSchemas) -> Value {

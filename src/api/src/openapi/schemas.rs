@@ -24,7 +24,11 @@ impl NamedSchemas {
     /// The schema of a response, or of a resource in a request.
     pub(super) fn describe(&mut self, payload: Payload) -> Value {
         match payload {
-            Payload::Json(schema) | Payload::Events(schema) => schema(&mut self.responses).to_value(),
+            Payload::Json(schema) | Payload::Events(schema) => {
+                let mut schema = schema(&mut self.responses);
+                schema.ensure_object();
+                standard(schema.to_value())
+            }
             Payload::Text => json!({"type": "string"}),
             Payload::Binary => json!({"type": "string", "format": "binary"}),
             Payload::Input(kind) => {
@@ -62,14 +66,18 @@ impl NamedSchemas {
     /// The value of `components.schemas`.
     pub(super) fn finish(mut self) -> Map<String, Value> {
         for (name, schema) in self.responses.take_definitions(false) {
-            let former = self.kinds.insert(name.clone(), standard(schema));
-            assert!(former.is_none(), "two schemas are named {name}");
+            let mut schema = standard(schema);
+            let variants = extract_variants(&name, &mut schema);
+            for (name, schema) in variants.into_iter().chain([(name, schema)]) {
+                let former = self.kinds.insert(name.clone(), schema);
+                assert!(former.is_none(), "two schemas are named {name}");
+            }
         }
         self.kinds
     }
 
     fn named(&mut self, name: String, make: impl FnOnce(&mut Self) -> Value) -> Value {
-        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
+        let reference = refer_to(&name);
         if !self.kinds.contains_key(&name) {
             let schema = make(self);
             self.kinds.insert(name, schema);
@@ -94,6 +102,24 @@ impl NamedSchemas {
         }
         schema
     }
+}
+
+fn refer_to(name: &str) -> Value {
+    json!({"$ref": format!("#/components/schemas/{name}")})
+}
+
+/// Gives the objects within the variants of a union names of their own. Generators of clients fail to invent them.
+fn extract_variants(name: &str, union: &mut Value) -> Vec<(String, Value)> {
+    let variants = union.get_mut("oneOf").and_then(Value::as_array_mut).into_iter().flatten();
+    let fields = variants.filter_map(|variant| variant.get_mut("properties")?.as_object_mut()).flatten();
+    let objects = fields.filter(|(_, schema)| schema.get("properties").is_some()).map(|(field, schema)| {
+        let mut letters = field.chars();
+        let own =
+            String::from_iter(name.chars().chain(letters.next().map(|it| it.to_ascii_uppercase())).chain(letters));
+        let object = std::mem::replace(schema, refer_to(&own));
+        (own, object)
+    });
+    objects.collect()
 }
 
 /// The schema of the body of a `PUT`, without references.
@@ -165,6 +191,12 @@ fn standard(mut schema: Value) -> Value {
 
 fn standardize(schema: &mut Schema) {
     let Some(keywords) = schema.as_object_mut() else { return };
+    merge_constants(keywords);
+    // Generators of clients do not take `true` for the schema of any value.
+    let allow_any = |schema: &mut Value| *schema = json!({});
+    keywords.get_mut("items").into_iter().filter(|it| **it == true).for_each(allow_any);
+    let fields = keywords.get_mut("properties").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
+    fields.filter(|it| **it == true).for_each(allow_any);
     if keywords.remove("x-kubernetes-int-or-string").is_some() {
         keywords.insert("type".to_owned(), json!(["integer", "string"]));
     }
@@ -189,6 +221,19 @@ fn standardize(schema: &mut Schema) {
     }
 }
 
+/// Writes a choice among texts as an `enum`. Generators of clients would make a type for each.
+fn merge_constants(keywords: &mut Map<String, Value>) {
+    let list_texts = |choice: &Value| {
+        let texts = choice["enum"].as_array().cloned().or_else(|| Some(vec![choice.get("const")?.clone()]));
+        texts.filter(|_| choice["type"] == "string")
+    };
+    let choices = keywords.get("oneOf").and_then(Value::as_array);
+    let Some(texts) = choices.and_then(|all| all.iter().map(list_texts).collect::<Option<Vec<_>>>()) else { return };
+    keywords.remove("oneOf");
+    keywords.insert("type".to_owned(), "string".into());
+    keywords.insert("enum".to_owned(), texts.concat().into());
+}
+
 /// An optional field is absent instead of null.
 fn forbid_null(field: &mut Map<String, Value>) {
     for keyword in ["anyOf", "type", "enum"] {
@@ -202,5 +247,26 @@ fn forbid_null(field: &mut Map<String, Value>) {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn schemas_have_forms_that_generators_of_clients_take() {
+        let texts = json!([{"type": "string", "enum": ["a", "b"]}, {"type": "string", "const": "c"}]);
+        for (derived, expected) in [
+            (json!({"items": true}), json!({"items": {}})),
+            (json!({"properties": {"a": true}}), json!({"properties": {"a": {}}})),
+            (json!({"items": {"oneOf": texts}}), json!({"items": {"type": "string", "enum": ["a", "b", "c"]}})),
+        ] {
+            assert_eq!(standard(derived), expected);
+        }
+        let zone = json!({"properties": {"name": {"type": "string"}}});
+        let mut union = json!({"oneOf": [{"properties": {"zone": zone}}]});
+        assert_eq!(extract_variants("Grant", &mut union), [("GrantZone".to_owned(), zone)]);
+        assert_eq!(union["oneOf"][0]["properties"]["zone"], refer_to("GrantZone"));
     }
 }

@@ -65,7 +65,8 @@ impl AuditLine {
         let key = key_in(path);
         let reads_secrets = SECRET_READS.contains(&path) || key.as_ref().is_some_and(|key| key.kind.admin_only);
         // A sign-in writes its own line, because only its result names the user.
-        let changes_nothing = method.is_safe() || path == "/preview" || path.starts_with("/oidc/");
+        let changes_nothing =
+            method.is_safe() || ["/preview", "/propagation"].contains(&path) || path.starts_with("/oidc/");
         (reads_secrets || !changes_nothing).then(|| Self {
             method: method.clone(),
             path: short_reason(&path),

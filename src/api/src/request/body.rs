@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api_types::{BACKUP_BYTES_MAX, RESOURCE_BYTES_MAX};
 use axum::body::{Body, Bytes};
 use http::{HeaderMap, header};
 use http_body_util::{BodyExt, Limited};
@@ -11,10 +12,6 @@ use crate::response::errors::Refusal;
 
 /// Maximum size of a request without a resource, in bytes.
 const FIELDS_BYTES_MAX: usize = 64 << 10;
-/// Maximum size of a resource, in bytes. Kuma's clients never send more.
-const RESOURCE_BYTES_MAX: usize = 16 << 20;
-/// Maximum size of a backup for an online restore, in bytes.
-const BACKUP_BYTES_MAX: usize = 512 << 20;
 
 /// The body that a route accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +54,7 @@ impl BodyKind {
             Some(limit) => tokio::time::timeout(limit, read).await.map_err(|_| Refusal::TooSlow)?,
             None => read.await,
         };
-        read.map_err(|_| Refusal::TooLarge)
+        read.map_err(|_| Refusal::TooLarge { bytes_max: self.bytes_max() })
     }
 
     /// Reads a refused body and drops it. A client that still sends when the connection is closed would not see the

@@ -55,6 +55,13 @@ pub(crate) struct Route {
     handler: Box<dyn Handler>,
 }
 
+impl Route {
+    /// A long poll uses `POST` only because its question is too large for a URL.
+    fn is_read(&self) -> bool {
+        self.operation.method.is_safe() || matches!(self.reach, Reach::LongPoll)
+    }
+}
+
 /// All routes. A path such as `/meshes/{mesh}` may be added once for each method.
 #[derive(Default)]
 pub(crate) struct Routes {
@@ -98,9 +105,16 @@ impl Routes {
         self.push(Method::GET, path, Needs::Read(kind), BodyKind::Fields, reach, Box::new(handler))
     }
 
-    /// Adds a forwarded `GET` that mostly waits for a change.
-    pub(crate) fn long_poll(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
-        self.push(Method::GET, path, needs, BodyKind::Fields, Reach::LongPoll, Box::new(handler))
+    /// Adds a forwarded read that mostly waits for a change. As a `POST`, it may have a large body.
+    pub(crate) fn long_poll(
+        &mut self,
+        method: Method,
+        path: &str,
+        needs: Needs,
+        handler: impl Handler,
+    ) -> &mut RestOperation {
+        let body = if method.is_safe() { BodyKind::Fields } else { BodyKind::Resource };
+        self.push(method, path, needs, body, Reach::LongPoll, Box::new(handler))
     }
 
     /// Adds a `POST` with a small body.
@@ -170,7 +184,7 @@ async fn serve(api: Arc<ApiState>, route: &Route, request: Request) -> Response 
     let pool = api.queues.pool(parts.extensions.get().unwrap_or(&User::anonymous()), &client);
     let mut response = match receive(api, route, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
-            let answer = if parts.method.is_safe() {
+            let answer = if route.is_read() {
                 let forwarding =
                     call.api.queues.forwarding(route.reach, call.is_consistent()).filter(|_| call.user.is_anonymous());
                 run_read(pool.clone(), forwarding, route.handler.handle(call)).await.map_err(Problem::from)
@@ -227,7 +241,7 @@ async fn receive(
         if_match: parts.headers.get(header::IF_MATCH).cloned(),
         api,
     };
-    if !parts.method.is_safe() {
+    if !route.is_read() {
         call.confirm_token().await?;
     }
     Ok(call)

@@ -6,9 +6,11 @@ mod transaction;
 mod validation;
 mod warnings;
 
+use std::sync::Arc;
+
 use http::StatusCode;
 use model::document::Submission;
-use model::{Key, Kind, registry};
+use model::{Key, Kind, Meta, Resource, Timestamp, registry};
 use store::{Op, Snapshot};
 
 use self::content::Content;
@@ -33,7 +35,9 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let check = async |state: Snapshot| {
         let mut checked = checked(&call, &key, &body, state.clone()).await?;
         if let Some(Op::Put(put)) = checked.txn.ops.iter().find(|op| *op.key() == key) {
-            checked.warnings.extend(policy_warnings(&call, [&state; 2], &key, &put.labels, &put.spec));
+            let meta = Meta { labels: put.labels.clone(), ..Meta::new(Timestamp::UNIX_EPOCH) };
+            let written = Arc::new(Resource { key: key.clone(), meta, spec: put.spec.clone(), status: None });
+            checked.warnings.extend(policy_warnings(&call, [&state; 2])(&written));
         }
         Ok(checked)
     };

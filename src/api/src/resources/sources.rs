@@ -46,8 +46,9 @@ pub(crate) fn check_generated_key(call: &Call) -> Result<(), Problem> {
 /// Refuses a write that makes a revoked token valid again, except for an administrator. `spec` is `None` for a deletion.
 pub(crate) fn check_revocations_stay(call: &Call, stored: &Resource, spec: Option<&Spec>) -> Result<(), Problem> {
     let Some(list) = stored.spec::<Secret>().filter(|_| is_revocation_list(&stored.key.name)) else { return Ok(()) };
-    let kept: BTreeSet<_> = revoked_ids(spec.and_then(Spec::get::<Secret>).map_or(&[], Secret::bytes)).collect();
-    if revoked_ids(list.bytes()).all(|id| kept.contains(id)) {
+    let written = text_files::decode_lossy(spec.and_then(Spec::get::<Secret>).map_or(&[], Secret::bytes));
+    let kept = BTreeSet::from_iter(revoked_ids(&written));
+    if revoked_ids(&text_files::decode_lossy(list.bytes())).all(|id| kept.contains(id)) {
         return Ok(());
     }
     let why = "because this would make revoked tokens valid again";

@@ -304,7 +304,9 @@ pub(crate) enum Refusal {
     NotAcceptable,
     /// The body is not JSON.
     UnsupportedMediaType,
-    TooLarge,
+    TooLarge {
+        bytes_max: usize,
+    },
     TooSlow,
 }
 
@@ -323,9 +325,12 @@ impl From<Refusal> for Response {
             }
             Refusal::UnsupportedMediaType => (StatusCode::UNSUPPORTED_MEDIA_TYPE, "415: Unsupported Media Type"),
             Refusal::TooSlow => (StatusCode::REQUEST_TIMEOUT, "408: Request Timeout"),
-            Refusal::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "413: Payload Too Large"),
+            Refusal::TooLarge { bytes_max } => (
+                StatusCode::PAYLOAD_TOO_LARGE,
+                &*format!("413: Payload Too Large\n\nexpected at most {bytes_max} bytes"),
+            ),
         };
-        let mut response = Response::new(Body::from(text));
+        let mut response = Response::new(Body::from(text.to_owned()));
         *response.status_mut() = status;
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
         response

@@ -4,8 +4,7 @@ use std::sync::{LazyLock, OnceLock};
 
 use api_types::{
     CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenList, JoinTokenRequest, JoinTokenResponse,
-    JoinedMemberList, PropagationTotal, ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange,
-    ZoneSummaries,
+    JoinedMemberList, ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange, ZoneSummaries,
 };
 use http::Method;
 use identity::x509::CaStep;
@@ -138,18 +137,7 @@ fn status_routes(routes: &mut Routes) {
         .get("/global-insights", Needs::ReadSomeMesh, insights::global_insights)
         .summary("Count the resources that belong to no mesh")
         .returns::<insights::GlobalInsights>();
-    routes
-        .long_poll("/propagation", Needs::ReadSomeMesh, propagation::propagation)
-        .summary("Find out which proxies run a change")
-        .description("Without a revision or a resource, it reports on the newest configuration.")
-        .query::<u64>("revision", "The `Kuma-Revision` of a write.")
-        .query::<String>("type", "Instead of a revision: the kind of a resource, such as `MeshTimeout`.")
-        .query::<String>("mesh", "The mesh of that resource.")
-        .query::<String>("name", "The name of that resource.")
-        .query::<String>("wait", "How long to wait for pending proxies, such as `10s`; at most 25 seconds.")
-        .query::<bool>("proxies", "Also names the proxies that run the change.")
-        .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
-        .returns::<PropagationTotal>();
+    propagation::add(routes);
     routes
         .get_forwarded("/zones/_vitals", Needs::Read(registry::ZONE), crate::status::routes::zone_vitals)
         .summary("List the zones of a global control plane, and how current they are")

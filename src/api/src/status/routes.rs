@@ -94,5 +94,6 @@ pub(crate) async fn zone_vitals(call: Call) -> Answer {
     let state = state_with_zones(&call).await?;
     let mut zones = call.api.status.peers.summarize_zones(&state).await?;
     restrict_zones(&mut zones, &call.readable_meshes());
+    status::judge_zones(&mut zones);
     Ok(json::response(&zones))
 }

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use api_types::{ApplySet, WriteRequest};
+use model::defaults::is_default_policy;
 use model::labels::{APPLY_SET, MANAGED_BY, Site, value_violations};
-use model::registry::{DATAPLANE, KINDS, MESH, ZONE};
+use model::registry::{DATAPLANE, KINDS, MESH, ZONE, by_name};
 use model::{Key, Kind, Resource, Violations};
 use rollouts::RolloutHome;
 use serde_json::Value;
@@ -24,6 +25,10 @@ pub(super) fn check_request(WriteRequest { apply, set, .. }: &WriteRequest) -> V
     let Some(set) = set else { return violations };
     if set.name.is_empty() || !value_violations(&set.name).is_empty() {
         violations.add("set.name", "must be 1 to 63 letters and digits, with `-`, `_` or `.` between them");
+    }
+    for name in set.claim.iter().filter(|name| !by_name(name).is_some_and(|kind| kind.is_policy)) {
+        let hint = model::input::kind_hint(name);
+        violations.add("set.claim", format!("{name:.100} is no kind of policy, such as MeshTrafficPermission{hint}"));
     }
     if set.prune && apply.is_empty() {
         violations.add("apply", "is empty, so the whole set would be pruned: delete its resources by name");
@@ -61,8 +66,13 @@ pub(super) fn add_label(
 /// The members of a set that are not among `kept`. Copies and generated resources can have inherited the label.
 pub(super) fn list_pruned(state: &State, site: &Site, set: &ApplySet, kept: &BTreeSet<Key>) -> Vec<Key> {
     let all = KINDS.iter().copied().filter(|kind| can_join(*kind)).flat_map(|kind| state.list_kind(kind));
+    let meshes = BTreeSet::from_iter(kept.iter().map(|key| &key.mesh));
+    let is_claimed = |resource: &Resource| {
+        let Key { kind, mesh, .. } = &resource.key;
+        set.claim.iter().any(|name| name == kind.name) && meshes.contains(mesh) && !is_default_policy(resource)
+    };
     let pruned = all.filter(|resource| {
-        resource.label(APPLY_SET) == Some(&set.name)
+        resource.label(APPLY_SET).map_or_else(|| is_claimed(resource), |name| name == set.name)
             && !kept.contains(&resource.key)
             && site.is_origin_of(&resource.meta.labels)
             && resource.label(MANAGED_BY).is_none()

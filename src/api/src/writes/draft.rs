@@ -1,11 +1,12 @@
 //! Checks writes as `PUT`, `DELETE` and the admission webhooks do, and applies them to a draft.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use analysis::preview::field_changes;
 use api_types::{ApplySet, Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
 use model::kinds::mesh_rollout::explain_unstageable;
+use model::kinds::references::redact_inline_keys;
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, registry};
 use rbac::{AccessVerb, PUT_VERBS};
@@ -144,18 +145,12 @@ impl<'a> DraftWrites<'a> {
     /// A policy may rely on what comes later in the request.
     async fn warn_of_policies(&mut self) {
         let state = self.draft.state();
+        let mut list_warnings = put::policy_warnings(self.call, [self.draft.base(), state]);
         for outcome in
             self.outcomes.iter_mut().take(self.request.apply.len()).filter(|it| it.action != WriteAction::Refused)
         {
             let Some(policy) = outcome.resource.key().and_then(|key| state.get(&key)) else { continue };
-            let Resource { key, meta, spec, .. } = &**policy;
-            outcome.warnings.extend(put::policy_warnings(
-                self.call,
-                [self.draft.base(), state],
-                key,
-                &meta.labels,
-                spec,
-            ));
+            outcome.warnings.extend(list_warnings(policy));
             tokio::task::yield_now().await;
         }
     }
@@ -208,13 +203,18 @@ impl<'a> DraftWrites<'a> {
         } else if let Some(why) = self.request.rollout.as_ref().and(explain_unstageable(key.kind)) {
             return Err(Problem::invalid_field(admission::TITLE, "type", why));
         }
-        let Checked { txn, title, warnings, .. } = checked;
+        let Checked { txn, title, mut warnings, .. } = checked;
         self.draft.apply(&txn).map_err(|failure| Problem::from_commit(title, key, &CommitError::Guard(failure)))?;
         self.read.extend(txn.guards.iter().filter_map(Guard::key).chain(txn.ops.iter().map(Op::key)).cloned());
         self.ops.extend(txn.ops);
-        let is_readable = before.as_ref().is_none_or(|stored| self.call.permissions.may_read(stored));
+        let is_assumed = self.call.permissions.is_write_assumed(key);
+        let has_hidden_keys = |stored| is_assumed && redact_inline_keys(stored).is_some();
+        let is_readable = before.as_deref().is_none_or(|it| self.call.permissions.may_read(it) && !has_hidden_keys(it));
         let outcome = outcome(&Change { before, after: self.draft.state().get(key).cloned(), key: key.clone() });
         let fields = if is_readable { outcome.fields } else { Excerpt::new([]) };
+        if is_assumed && outcome.action != WriteAction::Unchanged {
+            warnings.push("your roles let you preview this change, but not write it".to_owned());
+        }
         Ok(WriteOutcome { fields, warnings, contents, ..outcome })
     }
 
@@ -287,8 +287,12 @@ impl<'a> DraftWrites<'a> {
 
 /// Adds each warning to the outcome of its resource.
 pub(super) fn add_warnings(outcomes: &mut [WriteOutcome], warnings: Vec<(Key, String)>) {
+    if warnings.is_empty() {
+        return;
+    }
+    let mut by_key = BTreeMap::from_iter(outcomes.iter_mut().rev().filter_map(|it| Some((it.resource.key()?, it))));
     for (key, warning) in warnings {
-        if let Some(outcome) = outcomes.iter_mut().find(|outcome| outcome.resource.is(&key)) {
+        if let Some(outcome) = by_key.get_mut(&key) {
             outcome.warnings.push(warning);
         }
     }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use analysis::preview::rank_by_rate;
+use analysis::preview::{PreviewDetail, rank_by_rate};
 use api_types::{Excerpt, NamedResource, PreviewReport, WriteAction, WriteOutcome, WriteRequest, ZoneEffects};
 use diagnostics::{DraftEffects, EffectsError, PreviewQuestion};
 use futures::future::join_all;
 use http::Method;
 use model::Key;
 use model::kinds::references::is_for_tokens;
-use rbac::AccessVerb;
+use rbac::AccessVerb::{self, Create, Delete, Read, Update};
 use rollouts::CompletedWrite;
 use store::{DraftState, Op, State, Txn};
 use zones::flow::ZonePeer;
@@ -29,18 +29,22 @@ type ZoneQueries = Vec<(String, PreviewQuestion)>;
 /// Adds the route.
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .on(Method::POST, "/preview", Needs::WRITE_ANY, BodyKind::Resource, preview)
+        .on(Method::POST, "/preview", Needs::Any(&[Read, Create, Update, Delete]), BodyKind::Resource, preview)
         .summary("Preview writes")
         .description(
             "Writes nothing. Shows which writes would be refused, which proxies would change, which calls would fail \
-             or become allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused.",
+             or become allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused. \
+             A user who may read all of a mesh, and write nothing in it, gets the preview that a writer would get.",
         )
         .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
+        .query::<bool>("proxies", "`false` may leave out which proxies change and what they cannot apply, which saves most of the time.")
         .body::<WriteRequest>()
         .returns::<PreviewReport>();
 }
 
-async fn preview(call: Call) -> Answer {
+async fn preview(mut call: Call) -> Answer {
+    call.permissions = call.permissions.for_preview(&call.api.store.snapshot()).into();
+    call.permissions.check_any_verb(&AccessVerb::WRITES)?;
     let request = read_request(&call).await?;
     if call.api.preview.objects.is_none() && request.apply.iter().chain(&request.delete).any(is_object) {
         return Err(Problem::not_implemented(
@@ -135,12 +139,15 @@ fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
 
 /// The report without effects, the effects at this control plane, and the query for each zone.
 fn report(
-    Call { api, permissions, .. }: &Call,
+    Call { api, permissions, query, .. }: &Call,
     mut draft: DraftState,
     resources: Vec<WriteOutcome>,
 ) -> Result<(PreviewReport, DraftEffects, ZoneQueries), EffectsError> {
-    let mut own = api.inspector.previewer.preview_draft(&mut draft)?;
+    let has_proxies = query.get("proxies") != Some("false");
+    let detail = if has_proxies { PreviewDetail::Everything } else { PreviewDetail::Traffic };
+    let mut own = api.inspector.previewer.preview_draft(&mut draft, detail)?;
     let effects = &mut own.effects;
+    effects.not_covered.extend((!has_proxies).then(|| "the differences of proxies: proxies=false".to_owned()));
     let skipped: BTreeSet<_> =
         resources.iter().filter(|it| it.action == WriteAction::Skipped).map(|it| &it.resource.kind).collect();
     effects

@@ -83,6 +83,18 @@ async fn a_set_prunes_only_its_own_members() {
 }
 
 #[tokio::test]
+async fn a_set_that_claims_a_kind_prunes_what_was_added_by_hand() {
+    let server = &Server::new();
+    let claim =
+        |kind: &str| json!({"apply": [timeout("a", "1s")], "set": {"name": "ours", "prune": true, "claim": [kind]}});
+    apply(server, json!({"apply": [mesh(), timeout("manual", "1s")]}), "shop created, manual created").await;
+    apply(server, json!({"apply": [timeout("b", "1s")], "set": {"name": "theirs"}}), "b created").await;
+    refuse(server, claim("Secret"), "Secret is no kind of policy").await;
+    apply(server, claim("MeshRetry"), "a created").await;
+    apply(server, claim("MeshTimeout"), "a unchanged, manual deleted").await;
+}
+
+#[tokio::test]
 async fn only_valid_policies_are_staged_and_any_direct_write_ends_their_rollout() {
     let server = &Server::new();
     apply(server, json!({"apply": [mesh(), timeout("a", "1s")]}), "shop created, a created").await;

@@ -214,7 +214,7 @@ async fn a_preview_equals_the_difference_after_the_real_writes() {
 }
 
 #[tokio::test]
-async fn a_preview_needs_the_right_to_write_and_counts_its_own_quota() {
+async fn a_preview_needs_a_credential_and_counts_its_own_quota() {
     let quota = Quota::new(|name| usize::from(name == "objects"));
     let quotas = QuotaTracker::new(&Settings::default().site, quota, Quota::default());
     let server = start(Settings { quotas, ..Settings::default() }).await;

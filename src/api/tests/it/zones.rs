@@ -155,7 +155,13 @@ async fn it_is_shown_how_zones_do() {
         east["refusedByZone"][0],
         json!({"type": "MeshTimeout", "mesh": "default", "name": "slow", "reason": "no"})
     );
-    let expected = json!({"name": "west", "enabled": false, "online": false, "since": "2026-01-02T00:00:00Z"});
+    let verdict = &west["verdict"];
+    assert_eq!(
+        [&verdict["tone"], &verdict["title"], &shown["verdict"]["tone"]],
+        ["bad", "Zone west is cut off.", "bad"]
+    );
+    let expected =
+        json!({"name": "west", "enabled": false, "online": false, "since": "2026-01-02T00:00:00Z", "verdict": verdict});
     assert_eq!(west, &expected);
     let answer = Server::new().local("GET /zones/_vitals", None).await;
     assert_eq!((answer.status, &answer.json()["detail"]), (404, &json!("only a global control plane has zones")));

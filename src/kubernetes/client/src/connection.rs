@@ -12,6 +12,7 @@ use rustls_pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder};
 
 use crate::api::KubernetesApi;
+use crate::client_certificate::build_tls;
 use crate::dialer::build_dialer;
 use crate::server_verifier::ServerVerifier;
 
@@ -57,7 +58,7 @@ pub(crate) enum HttpVersion {
 /// Unlike the client that `kube` builds by itself, this one can use HTTP/2. It does not repeat requests either: who sends them
 /// knows whether that helps.
 pub(crate) fn build_client(config: &Config, version: HttpVersion) -> Result<Client, kube::Error> {
-    let mut tls = config.rustls_client_config()?;
+    let mut tls = build_tls(config)?;
     if !config.accept_invalid_certs {
         tls.dangerous().set_certificate_verifier(Arc::new(ServerVerifier::new(config).map_err(kube::Error::Service)?));
     }

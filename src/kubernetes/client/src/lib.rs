@@ -12,6 +12,7 @@
 //! - `port_forward` connects to the port of a Pod through the API server.
 
 mod api;
+mod client_certificate;
 mod collection;
 mod connection;
 mod dialer;

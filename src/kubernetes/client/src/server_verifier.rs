@@ -9,7 +9,6 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tower::BoxError;
 
@@ -39,7 +38,7 @@ fn trusting<'a>(roots: impl IntoIterator<Item = CertificateDer<'a>>) -> Result<A
 }
 
 fn read(file: &Path) -> Result<Arc<dyn ServerCertVerifier>, BoxError> {
-    trusting(CertificateDer::pem_file_iter(file)?.collect::<Result<Vec<_>, _>>()?)
+    trusting(pem_blocks::read_certificates(std::fs::read(file)?)?)
 }
 
 impl ServerCertVerifier for ServerVerifier {

@@ -16,6 +16,8 @@ const NAME: &str = "cp-leader-lease";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a process that stops tries to release the Lease. After that, the next leader waits until it expires.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest duration of a Lease that is obeyed.
+const DURATION_MAX_S: u64 = 24 * 3600;
 
 /// How the leader is elected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -220,7 +222,12 @@ impl Candidate {
                             self.renewals.last.send_replace(Instant::now());
                         }
                         self.note_other(lease);
-                        due = Instant::now() + duration;
+                        // The holder may have other settings, and leads for as long as it has written.
+                        let own = lease
+                            .spec
+                            .lease_duration_seconds
+                            .map(|seconds| Duration::from_secs(seconds.min(DURATION_MAX_S)));
+                        due = Instant::now() + own.unwrap_or(duration);
                     }
                     None => due = Instant::now(),
                 }

@@ -102,7 +102,8 @@ impl Webhooks {
             let message = format!("could not read the certificate authority {}: {cause}", file.display());
             Refusal::Failed { code: 500, message }
         };
-        let text = tokio::fs::read_to_string(file).await.map_err(|error| refuse(&error))?;
+        let bytes = tokio::fs::read(file).await.map_err(|error| refuse(&error))?;
+        let text = text_files::decode_lossy(&bytes);
         // Everybody who can send a review sees it.
         without_private_keys(&text).ok_or_else(|| refuse(&"it has no certificate"))
     }

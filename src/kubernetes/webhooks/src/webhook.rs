@@ -201,7 +201,8 @@ impl Webhooks {
         };
         let state = store.snapshot();
         let mesh = Arc::clone(&policy.key.mesh);
-        policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &mesh))
+        let stored = state.get(&policy.key).map(AsRef::as_ref);
+        policy::warnings::WriteWarnings::new(|kind| state.in_mesh(kind, &mesh)).list(&Arc::new(policy), stored)
     }
 
     async fn check_pod(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {

@@ -53,6 +53,7 @@ pub use status::findings::*;
 pub use status::impact::*;
 pub use status::propagation::*;
 pub use status::unreachable::*;
+pub use status::verdict::*;
 pub use status::zones::*;
 pub use tokens::*;
 pub use users::*;

@@ -8,6 +8,11 @@ use serde_with::skip_serializing_none;
 
 use crate::{NamedResource, WriteOutcome, WriteViolation};
 
+/// Maximum size of a request with resources, in bytes. Kuma's clients never send more.
+pub const RESOURCE_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a backup for an online restore, in bytes.
+pub const BACKUP_BYTES_MAX: usize = 512 << 20;
+
 /// Writes to make or to preview. Each sees those before it, and deletions come last.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -41,6 +46,9 @@ pub struct ApplySet {
     /// Deletes the resources of the set that the request does not have.
     #[serde(default)]
     pub prune: bool,
+    /// Kinds of policies. In the meshes of the request, those that are in no set count as members. Default policies never do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claim: Vec<String>,
 }
 
 /// The writes that were made.

@@ -14,14 +14,16 @@
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
 //! | `cause`, `status`, `tally`, `packed` | why a call failed, the status of its response, the counts of many calls, and their compact form |
 //! | `caller_history` | the callers that each port has had in the last weeks, as reported by the server side |
+//! | `counters` | the calls since the start of a replica, for Prometheus |
 //! | `report` | the messages between `kuma-dp` and a replica |
 //! | `series`, `timeline` | the key by which calls are counted separately, and the counts of one key over time |
-//! | `table` | the last hour in the memory of a replica, and the questions that it answers |
+//! | `table` | the last hour in the memory of a replica, the questions that it answers, and the archive for charts |
 //! | `measure`, `symptoms` | what can be wrong with a call; whether calls fail, hang, are slow or have stopped, and since when |
 
 mod agent;
 mod caller_history;
 mod cause;
+mod counters;
 mod measure;
 mod packed;
 mod report;
@@ -45,15 +47,17 @@ pub use caller_history::{
     ANONYMOUS_CALLERS_MAX, CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity,
 };
 pub use cause::FailureCause;
+pub use counters::{CallCounter, CallCounters};
 pub use measure::{Measure, MeasuredCalls};
 pub use report::{
-    CallReport, CallSide, FailureSample, LossyClient, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest,
-    ReportedCaller, TargetCalls,
+    CallReport, CallSide, FailureSample, LossyClient, NoticeKind, ProxyNotice, REPORT_INTERVAL_MAX_S, ReportEnvelope,
+    ReportRequest, ReportedCaller, TargetCalls,
 };
 pub use series::{CallingWorkload, OTHER_ROUTES, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use status::{ResponseStatus, StatusClass};
 pub use symptoms::stops::{STOP_REPORTED_S, can_stop_calls};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
+pub use table::archive::{ARCHIVE_S, TrafficArchive, chart_step_s};
 pub use table::port::{CallRole, ReportingProxy, StoredPort};
 pub use table::query::{
     DroppedData, MeshCoverage, PortSnapshot, ProxyEvent, SeriesFilter, TrafficQuery, TrafficSnapshot,

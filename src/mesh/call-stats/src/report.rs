@@ -69,6 +69,43 @@ pub struct CallReport {
     /// A client whose data a permissive port has dropped.
     #[prost(message, optional, tag = "8")]
     pub lossy_client: Option<LossyClient>,
+    #[prost(message, repeated, tag = "9")]
+    pub notices: Vec<ProxyNotice>,
+}
+
+/// A problem that only the proxy sees. It repeats the notice while the problem lasts.
+#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
+pub struct ProxyNotice {
+    #[prost(enumeration = "NoticeKind", tag = "1")]
+    pub kind: i32,
+    /// A proxy has one notice for each kind and subject.
+    #[prost(string, tag = "2")]
+    pub subject: String,
+    #[prost(string, tag = "3")]
+    pub detail: String,
+}
+
+/// The problem in a [`ProxyNotice`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum NoticeKind {
+    /// The subject says what is dropped for which receiver, and the detail why.
+    TelemetryLoss = 0,
+    /// No endpoint of the cluster in the subject passes its health check.
+    FailedHealthChecks = 1,
+}
+
+impl ProxyNotice {
+    /// Further subjects of one proxy are left out.
+    pub const COUNT_MAX: usize = 32;
+
+    /// A notice with short texts that are safe to print.
+    pub fn new(kind: NoticeKind, subject: &str, detail: &str) -> Self {
+        Self { kind: kind.into(), subject: sanitize(subject), detail: sanitize(detail) }
+    }
+
+    pub fn has_same_subject(&self, other: &Self) -> bool {
+        (self.kind, &self.subject) == (other.kind, &other.subject)
+    }
 }
 
 /// A client without a sidecar that closes its connections before Envoy has read their data.
@@ -118,7 +155,7 @@ pub struct TargetCalls {
     /// of the host, or empty for all further hosts.
     #[prost(string, tag = "2")]
     pub port: String,
-    /// The identifier of the port that a route chose instead; otherwise empty.
+    /// The identifier of the port that a route chose instead. At an inbound, the TLS server name of the calls. Otherwise empty.
     #[prost(string, tag = "3")]
     pub backend: String,
     /// A packed tally.
@@ -214,6 +251,10 @@ fn is_printable(letter: char) -> bool {
     letter.is_ascii_graphic() || letter == ' '
 }
 
+fn sanitize(text: &str) -> String {
+    text.chars().take(TEXT_LEN_MAX).map(|letter| if is_printable(letter) { letter } else { '_' }).collect()
+}
+
 /// Adds up the `endpoints` of several reports.
 pub(crate) fn sum_endpoints<'a>(lists: impl Iterator<Item = &'a [u8]>) -> BTreeMap<SocketAddr, CallTally> {
     let mut sums = BTreeMap::<_, CallTally>::new();
@@ -266,9 +307,8 @@ impl FailureSample {
     /// The same with short texts that are safe to print.
     #[must_use]
     pub fn sanitize(&self) -> Self {
-        let [address, method, path, detail] = [&self.address, &self.method, &self.path, &self.detail].map(|text| {
-            text.chars().take(TEXT_LEN_MAX).map(|letter| if is_printable(letter) { letter } else { '_' }).collect()
-        });
+        let [address, method, path, detail] =
+            [&self.address, &self.method, &self.path, &self.detail].map(|text| sanitize(text));
         Self { cause: self.cause().into(), address, method, path, status: self.status, detail }
     }
 }

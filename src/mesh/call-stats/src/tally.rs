@@ -72,6 +72,11 @@ impl CallTally {
         sum
     }
 
+    /// Grows with each call, and with each sample of an open one.
+    pub(crate) fn rank(&self) -> u64 {
+        self.counters().into_iter().fold(0, u64::saturating_add)
+    }
+
     /// Their order is part of the packed form.
     pub(crate) fn counters(&self) -> [u64; COUNTERS] {
         [
@@ -215,6 +220,12 @@ impl CallTally {
     pub(crate) fn latency_classes(&self) -> impl DoubleEndedIterator<Item = (u32, u64)> {
         let used = self.latencies.iter().enumerate().filter(|(_, count)| **count > 0);
         used.map(|(index, count)| (self.first_latency_class + index as u32, *count))
+    }
+
+    /// The times until responses began, in seconds and to about a fifth, each with the number of such responses.
+    pub fn iter_latencies(&self) -> impl Iterator<Item = (f64, u64)> {
+        self.latency_classes()
+            .map(|(class, count)| ((lower_bound_ms(class) + lower_bound_ms(class + 1)) / 2000.0, count))
     }
 
     /// Requests and connections.

@@ -34,7 +34,7 @@ pub fn bucket_length_s(now: UnixSeconds, start: UnixSeconds) -> u32 {
     STEPS_S[AGES_S.iter().filter(|age| now.saturating_sub(start) > **age).count()]
 }
 
-fn round_down(time: UnixSeconds, step: u32) -> UnixSeconds {
+pub(crate) fn round_down(time: UnixSeconds, step: u32) -> UnixSeconds {
     time - time % step
 }
 
@@ -91,6 +91,17 @@ impl Timeline {
     pub fn with_past(&self, past: &Self) -> Self {
         let oldest = self.0.first().map_or(UnixSeconds::MAX, |bucket| bucket.start);
         Self(past.0.iter().take_while(|bucket| bucket.start < oldest).chain(&self.0).cloned().collect())
+    }
+
+    /// Combines two counts of the same calls, each of which may lack some. Of two buckets with one start, the fuller one stays.
+    pub(crate) fn complete(&mut self, other: Self) {
+        for bucket in other.0 {
+            match self.0.binary_search_by_key(&bucket.start, |it| it.start) {
+                Ok(index) if self.0[index].tally.rank() < bucket.tally.rank() => self.0[index] = bucket,
+                Ok(_) => {}
+                Err(index) => self.0.insert(index, bucket),
+            }
+        }
     }
 
     /// The buckets that start at this time or later.
@@ -157,6 +168,55 @@ impl<'de> Deserialize<'de> for Timeline {
         let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)?;
         let buckets = Vec::from_iter(PackedBucket::iter(&bytes).take(BUCKETS_MAX).map(PackedBucket::unpack));
         Ok(Self::regroup(&buckets, |start| start))
+    }
+}
+
+/// A [`Timeline`] that is rarely read. It has the same JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Timeline", into = "Timeline")]
+pub(crate) struct PackedTimeline(Box<[u8]>);
+
+impl PackedTimeline {
+    pub(crate) fn unpack(&self) -> Timeline {
+        Timeline(PackedBucket::iter(&self.0).map(PackedBucket::unpack).collect())
+    }
+
+    /// The start of each bucket, and about how many bytes it takes.
+    pub(crate) fn iter_sizes(&self) -> impl Iterator<Item = (UnixSeconds, usize)> {
+        const HEADER_BYTES: usize = 8;
+        PackedBucket::iter(&self.0).map(|bucket| (bucket.start, HEADER_BYTES + bucket.tally.len()))
+    }
+
+    /// Keeps the buckets that start in this period.
+    pub(crate) fn retain(&mut self, period: &std::ops::RangeInclusive<UnixSeconds>) {
+        let mut kept = Vec::with_capacity(self.0.len());
+        PackedBucket::iter(&self.0).filter(|it| period.contains(&it.start)).for_each(|it| it.push_to(&mut kept));
+        self.0 = kept.into();
+    }
+
+    /// As [`Timeline::complete`].
+    pub(crate) fn complete(&mut self, other: Timeline) {
+        if !other.0.is_empty() {
+            let mut all = self.unpack();
+            all.complete(other);
+            *self = all.into();
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl From<Timeline> for PackedTimeline {
+    fn from(timeline: Timeline) -> Self {
+        Self(timeline.pack().into())
+    }
+}
+
+impl From<PackedTimeline> for Timeline {
+    fn from(packed: PackedTimeline) -> Self {
+        packed.unpack()
     }
 }
 

@@ -15,7 +15,7 @@ pub mod zone_trust;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use identity::x509::{Authority, CertificateSubject, Intermediate, append_to_bundle, generate_authority};
+use identity::x509::{Authority, CertificateSubject, Intermediate, append_to_bundle, generate_authority, verify_path};
 use model::kinds::conditions::{Condition, ConditionStatus};
 use model::kinds::mesh_identity::{
     self, Bundled, MeshIdentity, MeshIdentityStatus, Provider, ProviderType, ROTATION_FAILED, WAITING_FOR_TRUST,
@@ -96,7 +96,9 @@ pub fn reconcile(
                 pass.wake_at(pass.now());
                 continue;
             }
-            let conditions = conditions_of(pass, &identity, CaOrigin { is_new, is_first }, settings, expiry);
+            let mut conditions = conditions_of(pass, &identity, CaOrigin { is_new, is_first }, settings, expiry);
+            let stored = identity.status::<MeshIdentityStatus>().into_iter().flat_map(|status| &status.conditions);
+            conditions.extend(stored.filter(|it| !MeshIdentityStatus::is_own(it)).cloned());
             let trust_domain = mesh_identity::trust_domain(&identity, &settings.zone).ok();
             pass.put_status(&identity.key, MeshIdentityStatus { trust_domain, conditions });
             // An invalid identity gets no CA, and so takes no turn of others.
@@ -258,11 +260,18 @@ fn prepare(
     let loaded = Authority::load(&pair).map_err(|e| validation(format!("cert: {e}")))?;
     if !provider.generates_key() {
         loaded.check_given(allow_self_signed).into_result().map_err(|e| validation(e.to_string()))?;
-        let expires_at = loaded.expires_at();
+        let domain =
+            mesh_identity::trust_domain(identity, &settings.zone).map_err(|e| initialization(e.to_string()))?;
+        let trusts = pass.state().in_mesh(MESH_TRUST, &identity.key.mesh).filter_map(|it| it.spec::<MeshTrust>());
+        let trusted = trusts.filter(|trust| trust.trust_domain == domain).flat_map(MeshTrust::pems);
+        let (position, expires_at) =
+            verify_path(&pair.certificate_pem, trusted, &domain).map_err(|e| validation(e.to_string()))?;
         let due = pass.to_monotonic(expires_at);
         expiry.add(&identity.key.mesh, due);
         if due <= pass.now() {
-            return Err(validation(format!("cert[0]: has expired at {expires_at}; replace the certificate authority")));
+            return Err(validation(format!(
+                "cert[{position}]: has expired at {expires_at}; replace the certificate authority"
+            )));
         }
         pass.wake_at(due);
     }

@@ -27,18 +27,19 @@ pub(crate) fn deregister(pass: &mut Pass, settings: &ControllerSettings, timers:
                 continue;
             }
             let data = secret_data(&list).unwrap_or_default();
-            let revoked = BTreeSet::from_iter(revoked_ids(&data));
+            let text = text_files::decode_lossy(&data);
+            let revoked = BTreeSet::from_iter(revoked_ids(&text));
             for dataplane in registered_with(pass, &mesh, &revoked) {
                 tracing::info!(%dataplane, "deleting a Dataplane that was registered with a revoked token");
                 pass.delete(&dataplane);
             }
-            lost_proxies::update(pass, &mesh, |lost| lost.0.retain(|_, it| !revoked.contains(it.token_id.as_bytes())));
+            lost_proxies::update(pass, &mesh, |lost| lost.0.retain(|_, it| !revoked.contains(it.token_id.as_str())));
         }
     }
 }
 
-fn registered_with(pass: &Pass, mesh: &str, revoked: &BTreeSet<&[u8]>) -> Vec<Key> {
-    let is_revoked = |registration: &Registration| revoked.contains(registration.token_id.as_bytes());
+fn registered_with(pass: &Pass, mesh: &str, revoked: &BTreeSet<&str>) -> Vec<Key> {
+    let is_revoked = |registration: &Registration| revoked.contains(registration.token_id.as_str());
     let dataplanes = pass.state().in_mesh(DATAPLANE, mesh);
     dataplanes
         .filter(|dataplane| dataplane.status().is_some_and(is_revoked))

@@ -9,11 +9,11 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::certificate_chain::check_chain_length;
+use pem_blocks::{BadPem, read_certificates, read_private_key};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
@@ -73,11 +73,9 @@ pub fn client_config(trust: &Trust, client: Option<(&str, &str)>) -> Result<Clie
     let mut config = match client {
         None => builder.with_no_client_auth(),
         Some((chain, key)) => {
-            let bad = |e: &dyn std::fmt::Display| ClientTlsError::BadClientCertificate(e.to_string());
-            let chain =
-                CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>().map_err(|e| bad(&e))?;
-            let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|e| bad(&e))?;
-            builder.with_client_auth_cert(chain, key)?
+            let bad = |error: BadPem| ClientTlsError::BadClientCertificate(error.to_string());
+            builder
+                .with_client_auth_cert(read_certificates(chain).map_err(bad)?, read_private_key(key).map_err(bad)?)?
         }
     };
     // A ticket goes unencrypted to the next address of its server. A proxy chooses both, and could so write commands to any port.
@@ -127,9 +125,7 @@ enum ExpectedName {
 
 impl PinningVerifier {
     fn new(pem: &str, provider: &Arc<CryptoProvider>) -> Result<Self, ClientTlsError> {
-        let roots: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes())
-            .collect::<Result<_, _>>()
-            .map_err(|_| ClientTlsError::BadCa)?;
+        let roots = read_certificates(pem).or(Err(ClientTlsError::BadCa))?;
         let mut store = RootCertStore::empty();
         let (added, _) = store.add_parsable_certificates(roots.iter().cloned());
         if added == 0 {
@@ -265,8 +261,8 @@ mod tests {
     }
 
     fn server_config(server: &(String, String)) -> Arc<rustls::ServerConfig> {
-        let chain = vec![CertificateDer::from_pem_slice(server.0.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(server.1.as_bytes()).unwrap();
+        let chain = read_certificates(&server.0).unwrap();
+        let key = read_private_key(&server.1).unwrap();
         let server = rustls::ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use crate::certificate_chain::check_chain_length;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
@@ -44,8 +43,7 @@ pub fn forbid_resumption(config: &mut ServerConfig) {
 }
 
 fn verifier(pem: &str) -> Result<Verifier, BadClientCa> {
-    let trusted: Vec<_> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|_| BadClientCa)?;
+    let trusted = pem_blocks::read_certificates(pem).or(Err(BadClientCa))?;
     let mut roots = RootCertStore::empty();
     let (added, _) = roots.add_parsable_certificates(trusted.iter().cloned());
     if added == 0 {
@@ -130,7 +128,7 @@ mod tests {
     use crate::x509::{Authority, CertificateSubject, Purpose, generate_authority, issue_for_hosts};
 
     fn der(pem: &str) -> CertificateDer<'static> {
-        CertificateDer::from_pem_slice(pem.as_bytes()).unwrap()
+        pem_blocks::read_certificates(pem).unwrap().remove(0)
     }
 
     #[test]

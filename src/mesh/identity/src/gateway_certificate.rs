@@ -6,8 +6,6 @@ use model::kinds::references::Material;
 use model::kinds::secret::Secret;
 use rustls::SignatureAlgorithm;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
@@ -55,14 +53,14 @@ impl GatewayCertificate {
         use GatewayCertificateError::{Certificate, NoKey, UnsupportedKey, WrongKey};
         let chain_pem = read_certificates(pem)?;
         let key_pem = Material::PrivateKey.take(pem).ok_or(NoKey)?;
-        let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).ok();
+        let key = pem_blocks::read_private_key(&key_pem).ok();
         let key = key.and_then(|der| any_supported_type(&der).ok()).ok_or(UnsupportedKey)?;
         let algorithm = match key.algorithm() {
             SignatureAlgorithm::ECDSA => GatewayKeyAlgorithm::Ecdsa,
             SignatureAlgorithm::RSA => GatewayKeyAlgorithm::Rsa,
             _ => return Err(UnsupportedKey),
         };
-        let der = CertificateDer::from_pem_slice(chain_pem.as_bytes()).or(Err(Certificate))?;
+        let der = crate::x509::first_certificate(&chain_pem).ok_or(Certificate)?;
         let (_, leaf) = parse_x509_certificate(&der).or(Err(Certificate))?;
         if key.public_key().as_deref() != Some(leaf.public_key().raw) {
             return Err(WrongKey);
@@ -83,10 +81,9 @@ impl GatewayCertificate {
 /// # Errors
 /// If it has none, or a damaged one.
 pub fn read_certificates(pem: &[u8]) -> Result<String, GatewayCertificateError> {
-    let are_valid = |text: &String| {
-        let mut all = CertificateDer::pem_slice_iter(text.as_bytes());
-        all.all(|der| der.is_ok_and(|der| parse_x509_certificate(&der).is_ok_and(|(rest, _)| rest.is_empty())))
-    };
+    let is_valid = |der: &[u8]| parse_x509_certificate(der).is_ok_and(|(rest, _)| rest.is_empty());
+    let are_valid =
+        |text: &String| pem_blocks::read_certificates(text).is_ok_and(|all| all.iter().all(|it| is_valid(it)));
     Material::Certificates.take(pem).filter(are_valid).ok_or(GatewayCertificateError::Certificate)
 }
 

@@ -59,11 +59,11 @@ impl RsaPrivateKey {
     /// If the bytes are not an RSA private key.
     pub fn parse(bytes: &[u8]) -> Result<Self, KeyError> {
         let rejected = |e: aws_lc_rs::error::KeyRejected| KeyError::Rejected(e.to_string());
-        let pair = match pem_block(bytes) {
+        let pair = match read_block(bytes) {
             None => KeyPair::from_der(bytes).map_err(|_| KeyError::NotPem)?,
-            Some(block) if block.tag() == PRIVATE_PKCS1 => KeyPair::from_der(block.contents()).map_err(rejected)?,
-            Some(block) if block.tag() == PRIVATE_PKCS8 => KeyPair::from_pkcs8(block.contents()).map_err(rejected)?,
-            Some(block) => return Err(KeyError::Encoding(block.tag().to_owned())),
+            Some((label, der)) if label == PRIVATE_PKCS1 => KeyPair::from_der(&der).map_err(rejected)?,
+            Some((label, der)) if label == PRIVATE_PKCS8 => KeyPair::from_pkcs8(&der).map_err(rejected)?,
+            Some((label, _)) => return Err(KeyError::Encoding(label)),
         };
         Ok(Self { pair })
     }
@@ -75,7 +75,7 @@ impl RsaPrivateKey {
     pub fn to_pem(&self) -> Result<String, KeyError> {
         let pkcs8 = self.pair.as_der().map_err(|_| KeyError::Crypto("key encoding"))?;
         let pkcs1 = der::pkcs1_of_pkcs8(pkcs8.as_ref()).ok_or(KeyError::Crypto("key encoding"))?;
-        Ok(encode_pem(PRIVATE_PKCS1, pkcs1))
+        Ok(pem_blocks::encode(PRIVATE_PKCS1, pkcs1))
     }
 
     /// The public half.
@@ -108,11 +108,11 @@ impl RsaPublicKey {
     /// # Errors
     /// If the bytes are not an RSA public key.
     pub fn parse(bytes: &[u8]) -> Result<Self, KeyError> {
-        let block = pem_block(bytes).ok_or(KeyError::NotPem)?;
-        if block.tag() != PUBLIC_PKCS1 && block.tag() != PUBLIC_SPKI {
-            return Err(KeyError::Encoding(block.tag().to_owned()));
+        let (label, der) = read_block(bytes).ok_or(KeyError::NotPem)?;
+        if label != PUBLIC_PKCS1 && label != PUBLIC_SPKI {
+            return Err(KeyError::Encoding(label));
         }
-        let key = PublicKey::from_der(block.contents()).map_err(|e| KeyError::Rejected(e.to_string()))?;
+        let key = PublicKey::from_der(&der).map_err(|e| KeyError::Rejected(e.to_string()))?;
         Ok(Self { pkcs1: key.as_ref().to_vec() })
     }
 
@@ -122,10 +122,9 @@ impl RsaPublicKey {
     /// # Errors
     /// If the bytes are not an RSA private key.
     pub fn from_private(bytes: &[u8]) -> Result<Self, KeyError> {
-        let contents = pem_block(bytes);
-        let pkcs1 = match &contents {
+        let pkcs1 = match read_block(bytes) {
             None => der::public_of_pkcs1(bytes),
-            Some(block) if block.tag() == PRIVATE_PKCS1 => der::public_of_pkcs1(block.contents()),
+            Some((label, der)) if label == PRIVATE_PKCS1 => der::public_of_pkcs1(&der),
             Some(_) => None,
         };
         match pkcs1 {
@@ -136,7 +135,7 @@ impl RsaPublicKey {
 
     /// The key as PKCS#1 PEM.
     pub fn to_pem(&self) -> String {
-        encode_pem(PUBLIC_PKCS1, &self.pkcs1)
+        pem_blocks::encode(PUBLIC_PKCS1, &self.pkcs1)
     }
 
     /// Whether `signature` is the RS256 signature of `message` by this key.
@@ -145,13 +144,11 @@ impl RsaPublicKey {
     }
 }
 
-fn pem_block(bytes: &[u8]) -> Option<pem::Pem> {
-    pem::parse(bytes).ok()
-}
-
-fn encode_pem(tag: &str, contents: &[u8]) -> String {
-    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
-    pem::encode_config(&pem::Pem::new(tag, contents), config)
+/// The label and the content of the first block.
+fn read_block(bytes: &[u8]) -> Option<(String, Vec<u8>)> {
+    let text = text_files::decode_lossy(bytes);
+    let block = pem_blocks::split(&text).next()?;
+    Some((block.label.to_owned(), block.decode().ok()?))
 }
 
 #[cfg(test)]
@@ -167,7 +164,7 @@ mod tests {
         let public = key.public_key();
         assert!(public.verifies(b"message", &signature) && !public.verifies(b"massage", &signature));
 
-        let raw = pem::parse(&text).unwrap().into_contents();
+        let raw = read_block(text.as_bytes()).unwrap().1;
         for form in [text.as_bytes(), &raw] {
             assert_eq!(RsaPrivateKey::parse(form).unwrap().public_key(), public);
             assert_eq!(RsaPublicKey::from_private(form).unwrap(), public);
@@ -175,7 +172,7 @@ mod tests {
         assert_eq!(RsaPublicKey::parse(public.to_pem().as_bytes()).unwrap(), public);
         let spki: aws_lc_rs::encoding::PublicKeyX509Der<'_> =
             PublicKey::from_der(&public.pkcs1).unwrap().as_der().unwrap();
-        let spki = encode_pem("PUBLIC KEY", spki.as_ref());
+        let spki = pem_blocks::encode("PUBLIC KEY", spki.as_ref());
         assert_eq!(RsaPublicKey::parse(spki.as_bytes()).unwrap(), public);
     }
 
@@ -184,11 +181,11 @@ mod tests {
         assert_eq!(RsaPrivateKey::parse(b"hello").unwrap_err(), KeyError::NotPem);
         assert_eq!(RsaPublicKey::parse(b"hello").unwrap_err(), KeyError::NotPem);
         assert_eq!(RsaPublicKey::from_private(b"hello").unwrap_err(), KeyError::NotPem);
-        let certificate = encode_pem("CERTIFICATE", b"x");
+        let certificate = pem_blocks::encode("CERTIFICATE", b"x");
         assert_eq!(
             RsaPublicKey::parse(certificate.as_bytes()).unwrap_err().to_string(),
             "invalid key encoding \"CERTIFICATE\""
         );
-        assert!(RsaPublicKey::parse(encode_pem("PUBLIC KEY", b"x").as_bytes()).is_err());
+        assert!(RsaPublicKey::parse(pem_blocks::encode("PUBLIC KEY", b"x").as_bytes()).is_err());
     }
 }

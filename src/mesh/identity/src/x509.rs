@@ -6,6 +6,7 @@ mod bundle;
 mod ca_update;
 mod inspect;
 mod intermediate;
+mod path;
 mod renewal;
 mod server;
 mod server_ca;
@@ -17,6 +18,7 @@ pub use bundle::{append_to_bundle, first_certificate};
 pub use ca_update::CaUpdate;
 pub use inspect::{hosts_of, leading_chain, validity_period};
 pub use intermediate::{INTERMEDIATE_UNIT, Intermediate, SigningRequest};
+pub use path::{PathError, verify_path};
 pub use renewal::RenewableCertificate;
 pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,
@@ -27,6 +29,7 @@ pub use workload::{WorkloadCertificate, issue_workload, renew_at, validity};
 use std::ops::Range;
 
 use model::Timestamp;
+use pem_blocks::Block;
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256, RsaKeySize, SerialNumber};
 use time::OffsetDateTime;
 
@@ -54,12 +57,9 @@ impl CertificatePair {
 
     /// Parses such a text.
     pub fn from_bundle(bundle: &str) -> Option<Self> {
-        let key_at = ["-----BEGIN RSA PRIVATE KEY", "-----BEGIN PRIVATE KEY", "-----BEGIN EC PRIVATE KEY"]
-            .into_iter()
-            .filter_map(|begin| bundle.find(begin))
-            .min()?;
-        let (certificate, key) = bundle.split_at(key_at);
-        Some(Self { certificate_pem: certificate.to_owned(), key_pem: key.to_owned() })
+        let certificates = pem_blocks::split(bundle).filter(Block::is_certificate).map(|block| block.text);
+        let key = pem_blocks::split(bundle).find(Block::is_private_key)?;
+        Some(Self { certificate_pem: certificates.collect(), key_pem: key.text.to_owned() })
     }
 }
 
@@ -119,14 +119,7 @@ fn key_pem(key: &KeyPair) -> Result<String, X509Error> {
     } else {
         ("RSA PRIVATE KEY", der::pkcs1_of_pkcs8(pkcs8).ok_or_else(unencodable)?.to_vec())
     };
-    Ok(encode_pem(tag, contents))
-}
-
-fn encode_pem(tag: &str, contents: Vec<u8>) -> String {
-    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
-    let mut text = pem::encode_config(&pem::Pem::new(tag, contents), config);
-    text.shrink_to_fit();
-    text
+    Ok(pem_blocks::encode(tag, &contents))
 }
 
 #[cfg(test)]

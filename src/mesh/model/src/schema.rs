@@ -7,6 +7,7 @@
 //! clients know the words of Kubernetes, and a check must stop after enough violations.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use regex::Regex;
 use serde_json::Value;
@@ -114,6 +115,13 @@ impl Schema {
         self
     }
 
+    /// Adds the fields of another object.
+    #[must_use]
+    pub(crate) fn with_fields_of(mut self, other: &Self) -> Self {
+        self.properties.extend_from_slice(&other.properties);
+        self
+    }
+
     /// Sets the value of an absent field.
     #[must_use]
     pub fn default_to(mut self, value: impl Into<Value>) -> Self {
@@ -129,6 +137,26 @@ impl Schema {
     /// The schema of a field.
     pub(crate) fn property(&self, name: &str) -> Option<&Self> {
         self.properties.iter().find(|(known, _)| known == name).map(|(_, schema)| schema)
+    }
+
+    /// The schema of a field or of a map's value; [`Self::any`] for an unknown one.
+    pub(crate) fn field(&self, name: &str) -> &Self {
+        self.property(name).or(self.values.as_deref()).unwrap_or(Self::any())
+    }
+
+    /// The schema that all values have.
+    pub fn any() -> &'static Self {
+        static ANY: LazyLock<Schema> = LazyLock::new(Schema::default);
+        &ANY
+    }
+
+    pub(crate) fn is_string(&self) -> bool {
+        self.kind == Some(JsonType::String)
+    }
+
+    /// Whether it is a string, a number or a boolean.
+    pub(crate) fn is_scalar(&self) -> bool {
+        self.int_or_string || matches!(self.kind, Some(JsonType::String | JsonType::Integer | JsonType::Boolean))
     }
 
     /// The names of its fields.

@@ -1,77 +1,58 @@
-//! YAML documents as JSON values, read and written as the Go tools of the field do.
+//! Reads and writes YAML. JSON is YAML too.
 //!
-//! Reading follows YAML 1.1 (`yes` is a boolean, `0644` is octal), merges `<<` and takes the last
-//! of equal keys. Writing sorts
-//! keys, does not indent lists under their key, and quotes what a YAML 1.1 reader would take for
-//! something else than text.
+//! [`parse`] is for what people write. It refuses what is ambiguous, and its [`Node`]s know their lines and spelling.
+//! [`read`] is for texts of programs and for stored ones, and reads as Go's tools do: YAML 1.1 (`yes` is a boolean, `0644` is
+//! octal), and the last of equal keys. Both have the same limits.
 
 use serde_json::Value;
-use serde_saphyr::DuplicateKeyPolicy;
 
-mod cost;
+use self::compose::{Author, compose};
+use crate::schema::Schema;
+
+mod compose;
+mod node;
+mod scalar;
 mod write;
 
+pub use node::{BadYaml, Node};
 pub use write::{to_string, to_string_multiple};
 
-/// How many nodes all aliases of a text may stand for together. Merging a long map a thousand times takes
-/// seconds, and a text of a few kilobytes.
-const ALIASED_NODES_MAX: usize = 20_000;
-
-/// How many bytes aliases may add to the texts of a document.
-const ALIASED_BYTES_MAX: usize = 1 << 20;
-
-/// The same two limits for each byte of the text, because one resource can contain thousands of short texts.
-const ALIASED_NODES_BY_BYTE: usize = 2;
-const ALIASED_BYTES_BY_BYTE: usize = 32;
-
-/// How many `<<` a text may have.
-const MERGES_MAX: usize = 1000;
-
-/// Text that is not YAML.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct BadYaml {
-    /// The message of the parser.
-    pub message: String,
-}
-
-/// Reads all documents; empty ones are left out. JSON is YAML too.
+/// Parses the documents that a person wrote; empty ones are left out.
 ///
 /// # Errors
-/// [`BadYaml`] for malformed text, and documents that exhaust the limits on
-/// nesting, tags, merges and aliases.
+/// For malformed text, a duplicate key, an unknown tag, and text past the limits on nesting, merges and aliases.
+pub fn parse_all(text: &str) -> Result<Vec<Node>, BadYaml> {
+    // Files that `cat` has joined keep their byte order marks, and a longer line of dashes is a separator too.
+    let lines = text.split_inclusive('\n').map(|line| line.trim_start_matches('\u{feff}')).flat_map(|line| {
+        let rest = line.trim_start_matches('-');
+        let is_separator = line.starts_with("---") && !rest.starts_with(char::is_alphanumeric);
+        if is_separator { ["--- ", rest] } else { ["", line] }
+    });
+    compose(&String::from_iter(lines), Author::Person)
+}
+
+/// Parses one document, which may be empty.
+///
+/// # Errors
+/// As [`parse_all`], and when there are several documents.
+pub fn parse(text: &str) -> Result<Node, BadYaml> {
+    take_single(parse_all(text)?)
+}
+
+/// Parses one document that has no schema, such as the values of a chart.
+///
+/// # Errors
+/// Those of [`parse`] and [`Node::to_json`].
+pub fn read_strict(text: &str) -> Result<Value, BadYaml> {
+    parse(text)?.to_json(Schema::any())
+}
+
+/// Reads all documents; empty ones are left out.
+///
+/// # Errors
+/// For malformed text, and text past the limits.
 pub fn read_all(text: &str) -> Result<Vec<Value>, BadYaml> {
-    parse(text, DuplicateKeyPolicy::LastWins)
-}
-
-fn parse(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<Value>, BadYaml> {
-    let aliased_nodes = ALIASED_NODES_MAX.min(text.len().saturating_mul(ALIASED_NODES_BY_BYTE));
-    let aliased_bytes = ALIASED_BYTES_MAX.min(text.len().saturating_mul(ALIASED_BYTES_BY_BYTE));
-    cost::check(text, aliased_nodes).map_err(|why| BadYaml { message: why.to_string() })?;
-    let options = serde_saphyr::options! {
-        legacy_octal_numbers: true,
-        duplicate_keys: duplicates,
-        with_snippet: false,
-        budget: serde_saphyr::budget! {
-            max_merge_keys: MERGES_MAX,
-            // An escape sequence is at least half as long as the character that it stands for.
-            max_total_scalar_bytes: aliased_bytes.saturating_add(text.len().saturating_mul(2)),
-        },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: aliased_nodes },
-    };
-    serde_saphyr::from_multiple_with_options::<Value>(text, options)
-        .map_err(|error| BadYaml { message: describe(&error) })
-        .map(|documents| documents.into_iter().filter(|document| !document.is_null()).collect())
-}
-
-fn describe(error: &serde_saphyr::Error) -> String {
-    match error {
-        // The default message recommends an option of the parser.
-        serde_saphyr::Error::DuplicateMappingKey { .. } => {
-            error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
-        }
-        _ => error.to_string(),
-    }
+    Ok(compose(text, Author::Program)?.iter().map(|node| node.guess_json(Schema::any())).collect())
 }
 
 /// Reads exactly one document; `Null` when there is none.
@@ -79,22 +60,13 @@ fn describe(error: &serde_saphyr::Error) -> String {
 /// # Errors
 /// As [`read_all`], and when there are several documents.
 pub fn read(text: &str) -> Result<Value, BadYaml> {
-    single(read_all(text)?)
+    Ok(take_single(compose(text, Author::Program)?)?.guess_json(Schema::any()))
 }
 
-/// As [`read`], for text that a user wrote.
-///
-/// # Errors
-/// As [`read`], and when a key occurs twice in a mapping.
-pub fn read_strict(text: &str) -> Result<Value, BadYaml> {
-    single(parse(text, DuplicateKeyPolicy::Error)?)
-}
-
-fn single(mut documents: Vec<Value>) -> Result<Value, BadYaml> {
-    match documents.len() {
-        0 => Ok(Value::Null),
-        1 => Ok(documents.remove(0)),
-        n => Err(BadYaml { message: format!("expected one document, got {n}") }),
+fn take_single(mut documents: Vec<Node>) -> Result<Node, BadYaml> {
+    match &documents[..] {
+        [_, second, ..] => Err(BadYaml::new(second.line(), format!("expected one document, got {}", documents.len()))),
+        _ => Ok(documents.pop().unwrap_or_default()),
     }
 }
 

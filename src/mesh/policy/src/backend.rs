@@ -100,7 +100,10 @@ impl Referrer<'_> {
         } else {
             self.choose(kind, labels, all)?
         };
-        let kri = destination.kri.with_section(&section_of(backend));
+        let section = section_of(backend);
+        // While a port is renamed, a reference with both finds it by its number.
+        let number = backend.port.filter(|port| *port > 0 && destination.port_of_backend(&section).is_none());
+        let kri = destination.kri.with_section(&number.map_or(section, |number| number.to_string()));
         Ok(ResolvedBackend { kri, destination, weight: backend.weight })
     }
 

@@ -44,8 +44,8 @@ pub struct PolicyTarget {
     pub kri: Kri,
     /// The ports. An external service has one, a route has none.
     pub ports: Vec<ServicePort>,
-    /// The numbers of the ports that are HTTP, HTTP/2 or gRPC.
-    pub(crate) http_ports: Vec<u32>,
+    /// The ports that are HTTP, HTTP/2 or gRPC, by their numbers.
+    http_ports: Vec<(u32, Protocol)>,
     labels: Labels,
 }
 
@@ -76,8 +76,9 @@ impl PolicyTarget {
     fn read(resource: Arc<Resource>) -> Self {
         let raw: RawDestination = serde_json::from_str(resource.spec.json()).unwrap_or_default();
         let ports = Vec::from_iter(raw.ports.unwrap_or_default().into_iter().chain(raw.matched));
-        let http = ports.iter().filter(|raw| raw.protocol.as_deref().is_some_and(|it| Protocol::parse(it).is_http()));
-        let http_ports = http.filter_map(|raw| raw.port.try_into().ok()).collect();
+        let protocols =
+            ports.iter().filter_map(|raw| Some((raw.port.try_into().ok()?, Protocol::parse(raw.protocol.as_deref()?))));
+        let http_ports = protocols.filter(|(_, protocol)| protocol.is_http()).collect();
         // An invalid port must not hide the others.
         let port = |raw: RawPort| {
             Some(ServicePort { number: raw.port.try_into().ok()?, name: raw.name.unwrap_or_default().into() })
@@ -86,6 +87,11 @@ impl PolicyTarget {
         let mut labels = resource.meta.labels.clone();
         labels.insert("kuma.io/display-name".to_owned(), display_name(&resource).to_owned());
         Self { kri: Kri::from_resource(&resource), ports, http_ports, labels, resource }
+    }
+
+    /// The protocol of the port with this number; TCP for all that have no requests.
+    pub(crate) fn find_protocol(&self, number: u32) -> Protocol {
+        self.http_ports.iter().find(|(own, _)| *own == number).map_or(Protocol::Tcp, |(_, protocol)| *protocol)
     }
 
     /// The port that a policy refers to: by name, or by number if the port has no name.

@@ -65,7 +65,7 @@ impl Connection {
             .host(host)
             .port(settings.port)
             .user(&settings.user)
-            .password(&settings.password)
+            .password(settings.password.read()?)
             .dbname(&settings.database)
             .application_name("kuma-cp")
             .target_session_attrs(wanted)

@@ -57,6 +57,11 @@ impl From<tokio_postgres::Error> for PostgresError {
             _ if *answer.code() == SqlState::INSUFFICIENT_PRIVILEGE => {
                 Self::Setup(format!("{text}: make store.postgres.user the owner of the database and its tables"))
             }
+            _ if [SqlState::DUPLICATE_PSTATEMENT, SqlState::INVALID_SQL_STATEMENT_NAME].contains(answer.code()) => {
+                Self::Setup(format!(
+                    "{text}: a pooler such as PgBouncer is in transaction mode; set it to session mode"
+                ))
+            }
             _ if answer.parsed_severity() != Some(Severity::Error) => Self::Connection(text),
             "22" | "23" | "54" => Self::InvalidData(text),
             "42" => Self::Setup(format!("{text}: the database does not have Kuma's schema (store.postgres.dbName)")),

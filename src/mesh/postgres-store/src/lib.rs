@@ -38,6 +38,6 @@ pub use crate::error::PostgresError;
 pub use crate::import::import;
 pub use crate::row::{ResourceRow, read_rows};
 pub use crate::schema::migrate;
-pub use crate::settings::{PostgresSettings, PostgresTls};
+pub use crate::settings::{PostgresPassword, PostgresSettings, PostgresTls};
 pub use crate::shared::AdoptionStep;
 pub use crate::store::PostgresStore;

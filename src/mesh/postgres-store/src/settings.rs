@@ -16,7 +16,7 @@ pub struct PostgresSettings {
     pub hosts: Vec<String>,
     pub port: u16,
     pub user: String,
-    pub password: String,
+    pub password: PostgresPassword,
     pub database: String,
     /// For each host, including TLS and authentication.
     pub connect_timeout: Duration,
@@ -27,6 +27,24 @@ pub struct PostgresSettings {
     pub sends_sni: bool,
     /// Whether to accept the schema of a newer Kuma.
     pub tolerates_newer_schema: bool,
+}
+
+/// The password of the role. It has no `Debug`, so that it gets into no log.
+#[derive(Clone, PartialEq, Eq)]
+pub enum PostgresPassword {
+    Text(String),
+    /// A file, which is read for each connection.
+    File(PathBuf),
+}
+
+impl PostgresPassword {
+    /// A password may begin or end with spaces, so only the end of the line is removed.
+    pub(crate) fn read(&self) -> Result<String, PostgresError> {
+        match self {
+            Self::Text(text) => Ok(text.clone()),
+            Self::File(path) => Ok(read(path, "passwordFile")?.trim_end_matches(['\r', '\n']).to_owned()),
+        }
+    }
 }
 
 /// How the server is authenticated. Paths are PEM files with CAs.
@@ -49,11 +67,11 @@ impl PostgresSettings {
     pub(crate) fn tls_connector(&self) -> Result<MakeRustlsConnect, PostgresError> {
         let trust = match &self.tls {
             PostgresTls::Disable | PostgresTls::Prefer | PostgresTls::VerifyNone => Trust::InsecureSkipVerify,
-            PostgresTls::VerifyCa(path) => Trust::PemForAnyName(read(path, "caPath")?),
-            PostgresTls::VerifyFull(path) => Trust::Pem(read(path, "caPath")?),
+            PostgresTls::VerifyCa(path) => Trust::PemForAnyName(read(path, "tls.caPath")?),
+            PostgresTls::VerifyFull(path) => Trust::Pem(read(path, "tls.caPath")?),
         };
         let pair = match self.client_certificate.as_ref().filter(|_| self.tls != PostgresTls::Disable) {
-            Some((certificate, key)) => Some((read(certificate, "certPath")?, read(key, "keyPath")?)),
+            Some((certificate, key)) => Some((read(certificate, "tls.certPath")?, read(key, "tls.keyPath")?)),
             None => None,
         };
         let mut config = client_config(&trust, pair.as_ref().map(|(certificate, key)| (&**certificate, &**key)))
@@ -64,8 +82,8 @@ impl PostgresSettings {
 }
 
 fn read(path: &Path, key: &str) -> Result<String, PostgresError> {
-    std::fs::read_to_string(path).map_err(|error| {
-        PostgresError::Setup(format!("could not read {}: {error} (store.postgres.tls.{key})", path.display()))
+    text_files::read(path).map_err(|error| {
+        PostgresError::Setup(format!("could not read {}: {error} (store.postgres.{key})", path.display()))
     })
 }
 

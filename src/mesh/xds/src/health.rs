@@ -6,5 +6,5 @@ mod reports;
 #[cfg(test)]
 mod tests;
 
-pub use checks::{HealthSettings, has_probes, pending_probes, specifier};
+pub use checks::{HealthSettings, has_probes, pending_probes, specifier, specify_start};
 pub use reports::{after_report, brought, only_becomes_ready, stopping, without_health};

@@ -79,10 +79,9 @@ pub(crate) fn identity() -> Value {
 
 /// The trust that belongs to it. Certificates with different names differ in their signatures, which nobody checks.
 pub(crate) fn trust(name: &str) -> Value {
-    let mut der = pem::parse(include_str!("../examples/ca.pem")).expect("a certificate").into_contents();
+    let mut der = pem_blocks::read_certificates(include_str!("../examples/ca.pem")).expect("a certificate")[0].to_vec();
     der.iter_mut().rev().zip(name.bytes()).for_each(|(byte, of_name)| *byte = of_name);
-    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
-    let pem = pem::encode_config(&pem::Pem::new("CERTIFICATE", der), config);
+    let pem = pem_blocks::encode(pem_blocks::CERTIFICATE, &der);
     json!({
         "type": "MeshTrust", "name": "identity",
         "spec": {"trustDomain": "m.east.mesh.local", "caBundles": [{"type": "Pem", "pem": {"value": pem}}]},
@@ -109,7 +108,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(documents: &[Value]) -> Self {
-        Self::with_settings(documents, ViewSettings::default())
+        Self::with_settings(documents, ViewSettings { is_standalone: false, ..ViewSettings::default() })
     }
 
     pub(crate) fn with_settings(documents: &[Value], settings: ViewSettings) -> Self {

@@ -4,7 +4,11 @@
 //! says so: both would get its credentials.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimeParser;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
 use rustls::{ClientConfig, RootCertStore};
@@ -36,12 +40,33 @@ pub fn follow_within_server() -> Policy {
     })
 }
 
+/// How long after `now` the server wants the next request: `Retry-After` in seconds, or as a date (RFC 9110, section 10.2.3).
+pub fn read_retry_after(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
+    let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    let until_date = || Some(DateTimeParser::new().parse_timestamp(text).ok()?.duration_since(now));
+    text.parse().ok().map(Duration::from_secs).or_else(|| Some(until_date()?.try_into().unwrap_or_default()))
+}
+
 #[cfg(test)]
 mod tests {
     use axum::response::Redirect;
     use axum::routing::get;
 
     use super::*;
+
+    #[test]
+    fn a_pause_is_in_seconds_or_ends_at_a_date() {
+        let now = "2026-01-01T00:00:00Z".parse().unwrap();
+        for (text, seconds) in [
+            ("7200", Some(7200)),
+            ("Thu, 01 Jan 2026 00:02:00 GMT", Some(120)),
+            ("Wed, 31 Dec 2025 00:00:00 GMT", Some(0)),
+            ("-1", None),
+        ] {
+            let headers = HeaderMap::from_iter([(RETRY_AFTER, text.parse().unwrap())]);
+            assert_eq!(read_retry_after(&headers, now), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 
     #[tokio::test]
     async fn a_server_does_not_send_a_client_elsewhere() {

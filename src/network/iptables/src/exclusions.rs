@@ -52,6 +52,8 @@ pub enum Family {
 }
 
 impl Family {
+    pub(crate) const ALL: [Self; 2] = [Self::V4, Self::V6];
+
     pub(crate) fn from_address(ip: IpAddr) -> Self {
         if ip.is_ipv4() { Self::V4 } else { Self::V6 }
     }

@@ -1,6 +1,7 @@
 //! Removes or replaces our rules. All others stay untouched, with their counters, because Docker or a firewall may change them
 //! at the same time.
 
+use crate::instances::InstanceRedirection;
 use crate::programs::{Programs, ProgramsError, ProgramsOfFamilies};
 use crate::reply_route;
 use crate::rules::{CHAIN_PREFIX, COMMENT_PREFIX};
@@ -11,6 +12,7 @@ use crate::rules::{CHAIN_PREFIX, COMMENT_PREFIX};
 /// # Errors
 /// If our rules have no comments, or iptables fails.
 pub fn remove(programs: &Programs, lock: (u32, u32)) -> Result<(), ProgramsError> {
+    InstanceRedirection::remove();
     let rules = programs.rules()?;
     if reply_route::is_used_by(&rules) {
         reply_route::remove(programs.family)?;

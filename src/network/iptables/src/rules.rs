@@ -21,7 +21,7 @@ const OUTBOUND_REDIRECT: &str = "KUMA_MESH_OUTBOUND_REDIRECT";
 const SKIP: &str = "skip further processing for configured IP addresses, ports and UIDs";
 const DNS_PORT: u16 = 53;
 /// A port on which nothing listens. The table `nat` cannot refuse a connection in another way.
-const CLOSED_PORT: u16 = 1;
+pub(crate) const CLOSED_PORT: u16 = 1;
 /// Maximum length of a comment in iptables, in bytes.
 const COMMENT_LEN_MAX: usize = 254;
 

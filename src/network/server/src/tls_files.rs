@@ -6,13 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use ::pem::{EncodeConfig, LineEnding, Pem, encode_config};
 use arc_swap::ArcSwap;
+use pem_blocks::BadPem;
 use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls_pki_types::pem::{self, PemObject};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_util::sync::CancellationToken;
 
 /// How often files are checked for changes.
@@ -37,18 +35,18 @@ impl TlsFiles {
 /// Why a certificate cannot be served.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsFileError {
-    /// The certificate cannot be read.
-    #[error("could not read certificate {}", path.display())]
-    Unreadable { path: PathBuf, source: io::Error },
+    /// The file with the `content` cannot be read.
+    #[error("could not read {content} {}", path.display())]
+    Unreadable { content: &'static str, path: PathBuf, source: io::Error },
     /// The file is damaged.
     #[error("{} is not a PEM certificate", path.display())]
-    Damaged { path: PathBuf, source: pem::Error },
+    Damaged { path: PathBuf, source: BadPem },
     /// The file has no certificate.
     #[error("{} contains no certificate", .0.display())]
     Empty(PathBuf),
     /// The key cannot be read.
     #[error("could not read private key {}", path.display())]
-    Key { path: PathBuf, source: pem::Error },
+    Key { path: PathBuf, source: BadPem },
     /// Certificate and key do not belong together.
     #[error("{} is not the key of {}", .files.key.display(), .files.certificate.display())]
     Mismatch { files: TlsFiles, source: rustls::Error },
@@ -83,7 +81,7 @@ impl ServedCertificate {
     /// # Errors
     /// If chain and key are not PEM, or do not belong together.
     pub fn issued(files: TlsFiles, chain: &str, key: &str, bundle: String) -> Result<Arc<Self>, TlsFileError> {
-        let loaded = Loaded { pem: bundle, ..parse(&files, chain, PrivateKeyDer::from_pem_slice(key.as_bytes()))? };
+        let loaded = Loaded { pem: bundle, ..parse(&files, chain.as_bytes(), key.as_bytes())? };
         Ok(Arc::new(Self { files, current: ArcSwap::from_pointee(loaded) }))
     }
 
@@ -141,22 +139,25 @@ fn modified(files: &TlsFiles) -> Option<SystemTime> {
 
 fn read(files: &TlsFiles) -> Result<Loaded, TlsFileError> {
     let modified = modified(files);
-    let path = &files.certificate;
-    let pem = fs::read_to_string(path).map_err(|source| TlsFileError::Unreadable { path: path.clone(), source })?;
-    Ok(Loaded { modified, ..parse(files, &pem, PrivateKeyDer::from_pem_file(&files.key))? })
+    let read = |content, path: &PathBuf| {
+        fs::read(path).map_err(|source| TlsFileError::Unreadable { content, path: path.clone(), source })
+    };
+    Ok(Loaded {
+        modified,
+        ..parse(files, &read("certificate", &files.certificate)?, &read("private key", &files.key)?)?
+    })
 }
 
-fn parse(files: &TlsFiles, pem: &str, key: Result<PrivateKeyDer<'static>, pem::Error>) -> Result<Loaded, TlsFileError> {
+fn parse(files: &TlsFiles, chain: &[u8], key: &[u8]) -> Result<Loaded, TlsFileError> {
     let path = &files.certificate;
-    let chain = CertificateDer::pem_slice_iter(pem.as_bytes())
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|source| TlsFileError::Damaged { path: path.clone(), source })?;
+    let chain =
+        pem_blocks::read_certificates(chain).map_err(|source| TlsFileError::Damaged { path: path.clone(), source })?;
     if chain.is_empty() {
         return Err(TlsFileError::Empty(path.clone()));
     }
-    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-    let pem = chain.iter().map(|der| encode_config(&Pem::new("CERTIFICATE", der.as_ref()), config)).collect();
-    let key = key.map_err(|source| TlsFileError::Key { path: files.key.clone(), source })?;
+    let pem = chain.iter().map(|der| pem_blocks::encode(pem_blocks::CERTIFICATE, der)).collect();
+    let key =
+        pem_blocks::read_private_key(key).map_err(|source| TlsFileError::Key { path: files.key.clone(), source })?;
     let key = CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())
         .map_err(|source| TlsFileError::Mismatch { files: files.clone(), source })?;
     Ok(Loaded { key: Arc::new(key), pem, modified: None })
@@ -214,8 +215,8 @@ mod tests {
         let other = pair();
         for (certificate, key, expected) in [
             (None, None, "could not read certificate"),
-            (Some(""), None, "contains no certificate"),
             (Some(one.certificate_pem.as_str()), None, "could not read private key"),
+            (Some(""), Some(one.key_pem.as_str()), "contains no certificate"),
             (Some(one.certificate_pem.as_str()), Some(other.key_pem.as_str()), "is not the key of"),
         ] {
             for (path, text) in [(&files.certificate, certificate), (&files.key, key)] {

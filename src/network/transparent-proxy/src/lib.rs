@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 /// Prefix of environment variables.
 const ENV_PREFIX: &str = "KUMA_TRANSPARENT_PROXY_";
 
+/// The name that the DNS server of each proxy answers, so that anybody can try whether applications reach it.
+pub const DNS_PROBE_NAME: &str = "dns-probe.kuma-dp.mesh.local";
+
 /// The address from which a proxy connects to its own workload. The rules do not redirect such connections.
 pub const fn proxy_source(is_ipv6: bool) -> IpAddr {
     if is_ipv6 { IpAddr::V6(Ipv6Addr::from_bits(6)) } else { IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)) }

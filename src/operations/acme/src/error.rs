@@ -19,6 +19,12 @@ pub(crate) enum OrderError {
     NoChallenge,
     #[error("the CA could not verify the hostname")]
     Unverified(#[source] Option<Box<instant_acme::Problem>>),
+    #[error("the CA has not issued the certificate yet")]
+    Processing,
+    #[error("the CA has ended the order")]
+    Invalid(#[source] Option<Box<instant_acme::Problem>>),
+    #[error("could not create the request for the certificate")]
+    Request(#[from] rcgen::Error),
     #[error("the response of the CA")]
     Certificate(#[from] GatewayCertificateError),
     #[error(
@@ -32,6 +38,20 @@ pub(crate) enum OrderError {
 }
 
 impl OrderError {
+    /// Whether only a new order can succeed. After any other error, the CA may still deliver the certificate of this one.
+    pub(crate) fn ends_order(&self) -> bool {
+        match self {
+            Self::Protocol(instant_acme::Error::Api(problem)) => {
+                let is_nonce = problem.r#type.as_ref().is_some_and(|kind| kind.ends_with(":badNonce"));
+                !is_nonce && problem.status.is_some_and(|status| (400..500).contains(&status) && status != 429)
+            }
+            Self::NoChallenge | Self::Unverified(_) | Self::Invalid(_) | Self::Request(_) => true,
+            Self::Certificate(_) | Self::Unusable => true,
+            Self::ForeignSecret | Self::Trust(_) | Self::Client(_) | Self::Protocol(_) | Self::Processing => false,
+            Self::Json(_) | Self::Store(_) => false,
+        }
+    }
+
     /// The message with all its causes.
     pub(crate) fn describe(&self) -> String {
         let causes = std::iter::successors(Some(self as &dyn Error), |error| (*error).source());

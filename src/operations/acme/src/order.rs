@@ -6,7 +6,8 @@ use std::time::Duration;
 use identity::gateway_certificate::GatewayCertificate;
 use identity::token::short_hash;
 use instant_acme::{
-    Account, AuthorizationStatus, ChallengeType, Identifier, NewOrder, Order, OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Identifier, NewOrder, Order,
+    OrderState, OrderStatus, RetryPolicy,
 };
 use model::kinds::mesh_gateway::MeshGatewayStatus;
 use model::kinds::references::ACME_ACCOUNT_PREFIX;
@@ -15,20 +16,22 @@ use model::labels::{self, LabelSubject, Site};
 use model::registry::{MESH, SECRET};
 use model::{Key, Labels, Spec};
 use rbac::MeshFilter;
+use rcgen::{CertificateParams, CertificateSigningRequest, DistinguishedName, KeyPair};
 use rustls_pki_types::PrivateKeyDer;
 use status::{Awaited, PropagationCollector};
 use store::{Store, Txn};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::error::OrderError;
+use crate::progress::{PlacedOrder, Progress};
 use crate::transport::AcmeTransport;
 use crate::wanted::WantedCertificate;
 
 /// After this time the CA is asked anyway, so that an offline zone blocks no renewal.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(15);
-/// Envoy's workers apply routes a moment after their acknowledgement.
-const WORKER_DELAY: Duration = Duration::from_secs(1);
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(90));
+/// Other orders do not wait for a CA that needs longer to sign.
+const SIGNING: RetryPolicy = POLLING.timeout(Duration::from_secs(10));
 /// Tokens have about 43 characters. Envoy would reject all routes for a response of 4 KiB.
 const TOKEN_LEN_MAX: usize = 1024;
 
@@ -41,8 +44,36 @@ pub(crate) struct Orders<'a> {
 }
 
 impl Orders<'_> {
-    /// Leaves the challenges in the status of the gateway.
-    pub(crate) async fn obtain(&self, wanted: &WantedCertificate<'_>) -> Result<(), OrderError> {
+    /// Continues the order in `progress`, or places one for the certificate that it `replaces`. It notes in `progress` when to try
+    /// again, and leaves the challenges in the status of the gateway.
+    pub(crate) async fn advance(
+        &self,
+        wanted: &WantedCertificate<'_>,
+        progress: &mut Progress,
+        replaces: Option<CertificateIdentifier<'static>>,
+    ) -> Result<(), OrderError> {
+        let (result, asked) = match AcmeTransport::new(wanted.issuer) {
+            Ok(transport) => (self.obtain(wanted, progress, replaces, &transport).await, transport.read_retry_after()),
+            Err(error) => (Err(error), None),
+        };
+        result.inspect_err(|error| progress.postpone(error, asked, clock::now()))
+    }
+
+    pub(crate) async fn store_progress(
+        &self,
+        wanted: &WantedCertificate<'_>,
+        progress: &Progress,
+    ) -> Result<(), OrderError> {
+        self.store_secret(Txn::new(), &wanted.locate_progress(), Labels::new(), serde_json::to_vec(progress)?).await
+    }
+
+    async fn obtain(
+        &self,
+        wanted: &WantedCertificate<'_>,
+        progress: &mut Progress,
+        replaces: Option<CertificateIdentifier<'static>>,
+        transport: &AcmeTransport,
+    ) -> Result<(), OrderError> {
         let state = self.store.snapshot();
         if wanted.is_taken(&state) {
             return Err(OrderError::ForeignSecret);
@@ -52,15 +83,30 @@ impl Orders<'_> {
         let mut labels = state.get(&wanted.secret).map(|stored| stored.meta.labels.clone()).unwrap_or_default();
         labels.extend(wanted.build_labels());
         drop(state);
-        let names = Vec::from_iter(wanted.hostnames.iter().map(|name| Identifier::Dns((*name).to_owned())));
-        let mut order = self.open_account(wanted).await?.new_order(&NewOrder::new(&names)).await?;
-        let challenges = collect_challenges(&mut order).await?;
-        if !challenges.is_empty() {
-            self.publish(&wanted.gateway.key, challenges).await?;
+        let account = self.open_account(wanted, transport).await?;
+        let (mut order, key_pem) = match &progress.placed {
+            Some(placed) => (account.order(placed.url.clone()).await?, placed.key_pem.clone()),
+            None => {
+                // The CA refuses to replace a certificate twice, which may be the cause of a failure.
+                let order = place_order(&account, wanted, replaces.filter(|_| progress.failures == 0)).await?;
+                let key_pem = KeyPair::generate()?.serialize_pem();
+                progress.placed = Some(PlacedOrder { url: order.url().to_owned(), key_pem: key_pem.clone() });
+                (order, key_pem)
+            }
+        };
+        if order.state().status == OrderStatus::Pending {
+            let challenges = collect_challenges(&mut order).await?;
+            if !challenges.is_empty() {
+                self.publish(&wanted.gateway.key, challenges).await?;
+            }
+            verify(&mut order).await?;
         }
-        verify(&mut order).await?;
-        let key = order.finalize().await?;
-        let pem = format!("{}\n{key}", order.poll_certificate(&POLLING).await?);
+        if order.state().status == OrderStatus::Ready {
+            // A certificate whose key is lost counts for the limits of the CA too.
+            self.store_progress(wanted, progress).await?;
+            order.finalize_csr(build_request(wanted, &key_pem)?.der()).await?;
+        }
+        let pem = format!("{}\n{key_pem}", download(&mut order).await?);
         if wanted.choose_renewal_time(&GatewayCertificate::parse(pem.as_bytes())?) <= clock::now() {
             return Err(OrderError::Unusable);
         }
@@ -87,11 +133,12 @@ impl Orders<'_> {
     async fn open_account(
         &self,
         WantedCertificate { issuer, secret, .. }: &WantedCertificate<'_>,
+        transport: &AcmeTransport,
     ) -> Result<Account, OrderError> {
         let contact = issuer.email.as_ref().map(|email| format!("mailto:{email}"));
         let id = short_hash([issuer.directory(), contact.as_deref().unwrap_or_default()].join(" "));
         let key = Key::new(SECRET, &secret.mesh, &format!("{ACME_ACCOUNT_PREFIX}{id}"));
-        let builder = Account::builder_with_http(Box::new(AcmeTransport::new(issuer)?));
+        let builder = Account::builder_with_http(Box::new(transport.clone()));
         let stored = self.store.snapshot().spec::<Secret>(&key).cloned();
         // Only the key is stored. The CA answers with its account, and creates one if it has lost it.
         let der = match stored {
@@ -118,7 +165,6 @@ impl Orders<'_> {
         {
             tracing::warn!(%gateway, %error, "the CA is asked before all instances can answer its challenge");
         }
-        sleep(WORKER_DELAY).await;
         Ok(())
     }
 
@@ -129,6 +175,33 @@ impl Orders<'_> {
         let txn = txn.require_term(self.term).put_owned(key.clone(), labels, spec, Key::global(MESH, &key.mesh));
         self.store.commit(txn).await?;
         Ok(())
+    }
+}
+
+async fn place_order(
+    account: &Account,
+    wanted: &WantedCertificate<'_>,
+    replaces: Option<CertificateIdentifier<'static>>,
+) -> Result<Order, OrderError> {
+    let names = Vec::from_iter(wanted.hostnames.iter().map(|name| Identifier::Dns((*name).to_owned())));
+    Ok(account.new_order(&replaces.into_iter().fold(NewOrder::new(&names), NewOrder::replaces)).await?)
+}
+
+fn build_request(wanted: &WantedCertificate<'_>, key_pem: &str) -> Result<CertificateSigningRequest, rcgen::Error> {
+    let mut params = CertificateParams::new(Vec::from_iter(wanted.hostnames.iter().map(|name| (*name).to_owned())))?;
+    params.distinguished_name = DistinguishedName::new();
+    params.serialize_request(&KeyPair::from_pem(key_pem)?)
+}
+
+/// The chain of a finalized order.
+async fn download(order: &mut Order) -> Result<String, OrderError> {
+    let result = order.poll_certificate(&SIGNING).await;
+    match (result, order.state()) {
+        (_, OrderState { status: OrderStatus::Invalid, error, .. }) => {
+            Err(OrderError::Invalid(error.clone().map(Box::new)))
+        }
+        (Err(instant_acme::Error::Timeout(_)), _) => Err(OrderError::Processing),
+        (result, _) => Ok(result?),
     }
 }
 
@@ -151,11 +224,16 @@ async fn verify(order: &mut Order) -> Result<(), OrderError> {
     let mut all = order.authorizations();
     while let Some(mut authorization) = all.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
-            authorization.challenge(ChallengeType::Http01).ok_or(OrderError::NoChallenge)?.set_ready().await?;
+            let mut challenge = authorization.challenge(ChallengeType::Http01).ok_or(OrderError::NoChallenge)?;
+            // An earlier attempt may have asked already.
+            if challenge.status == ChallengeStatus::Pending {
+                challenge.set_ready().await?;
+            }
         }
     }
-    if order.poll_ready(&POLLING).await? == OrderStatus::Ready {
-        return Ok(());
+    let polled = order.poll_ready(&POLLING).await;
+    if order.state().status != OrderStatus::Invalid {
+        return Ok(polled.map(drop)?);
     }
     let mut all = order.authorizations();
     let mut problem = None;

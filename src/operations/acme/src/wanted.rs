@@ -6,6 +6,7 @@ use std::sync::Arc;
 use identity::gateway_certificate::GatewayCertificate;
 use identity::token::short_hash;
 use model::kinds::mesh_gateway::{AcmeIssuer, MeshGateway, MeshGatewayStatus};
+use model::kinds::references::ACME_ORDER_PREFIX;
 use model::kinds::secret::Secret;
 use model::kri::display_name;
 use model::labels::GATEWAY;
@@ -60,12 +61,18 @@ pub(crate) fn list_route_hostnames(gateway: &Resource, state: &State) -> BTreeMa
 }
 
 impl WantedCertificate<'_> {
-    /// Describes the settings of the MeshGateway that an order depends on. A failed order is repeated at once if they change.
-    pub(crate) fn describe_order(&self) -> String {
+    /// The Secret with its unfinished order.
+    pub(crate) fn locate_progress(&self) -> Key {
+        let id = short_hash(format!("{} {}", self.gateway.key.name, self.secret.name));
+        Key::new(SECRET, &self.secret.mesh, &format!("{ACME_ORDER_PREFIX}{id}"))
+    }
+
+    /// A hash of the settings of the MeshGateway that an order depends on. A failed order is repeated at once if they change.
+    pub(crate) fn hash_order(&self) -> String {
         let listeners = self.gateway.spec::<MeshGateway>().into_iter().flat_map(|spec| &spec.conf.listeners);
         let answering = listeners.filter(|listener| listener.is_http() && !listener.uses_tls());
         let ports = BTreeSet::from_iter(answering.map(|listener| (listener.port, listener.proxy_protocol)));
-        format!("{:?}", (&self.hostnames, self.issuer, ports))
+        short_hash(serde_json::json!([self.hostnames, self.issuer, ports]).to_string())
     }
 
     /// The labels that mark its Secret.
@@ -84,12 +91,12 @@ impl WantedCertificate<'_> {
         state.in_mesh(DATAPLANE, &self.secret.mesh).any(|it| self.names_gateway(it) && state.is_proxy_online(&it.key))
     }
 
-    /// When the next order is due; in the past if no suitable certificate is stored.
-    pub(crate) fn find_due_time(&self, state: &State) -> Timestamp {
+    /// The stored certificate, if it is from the CA and has all hostnames.
+    pub(crate) fn find_certificate(&self, state: &State) -> Option<GatewayCertificate> {
         let is_own = |it: &Resource| self.build_labels().iter().all(|(key, value)| it.label(key) == Some(value));
         let stored = state.get(&self.secret).filter(|it| is_own(it)).and_then(|it| it.spec::<Secret>());
         let certificate = stored.and_then(|secret| GatewayCertificate::parse(secret.bytes()).ok());
-        certificate.map_or(Timestamp::UNIX_EPOCH, |it| self.choose_renewal_time(&it))
+        certificate.filter(|it| self.choose_renewal_time(it) > Timestamp::UNIX_EPOCH)
     }
 
     /// After two thirds of the lifetime, as Let's Encrypt recommends.

@@ -15,7 +15,9 @@ use model::{FaultReason, Key};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use status::{FaultCollector, NoAnswer, ONLY_GLOBAL, PeerClient, Question, StatusFilter, is_on_proxy};
-use store::{State, Store};
+use store::{DraftState, State, Store};
+use zones::flow::ZonePeer;
+use zones::link::ProposedCopies;
 
 use crate::config::read_metadata;
 use crate::proxy_in_zone::ProxyInZone;
@@ -27,6 +29,9 @@ pub(crate) struct ExplainQuestion<T> {
     pub(crate) mesh: String,
     #[serde(rename = "question")]
     pub(crate) topic: T,
+    /// The writes of the global control plane that the explanation assumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    assumed: Option<ProposedCopies>,
 }
 
 impl<T: ExplainTopic> Question for ExplainQuestion<T> {
@@ -126,6 +131,8 @@ pub struct Explainer {
     pub(crate) peers: PeerClient,
     pub(crate) faults: Arc<FaultCollector>,
     pub(crate) views: MeshViews,
+    /// Writes that are assumed to have been made.
+    pub(crate) draft: Option<Arc<DraftState>>,
 }
 
 impl Explainer {
@@ -181,12 +188,11 @@ impl Explainer {
     ) -> Result<T::Explanation, ExplainFailure> {
         let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
         let found = explain::find_dataplane(&all, name, |it| state.is_proxy_online(&it.key))?;
-        let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
         if self.site.zone().is_some() {
-            return Ok(self.explain(question(found.key.name.to_string())).await?);
+            return Ok(self.explain(self.build_question(mesh, None, topic(found.key.name.to_string()))).await?);
         }
         let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(state, found);
-        let answer = self.peers.ask_zone(zone, &question(dataplane)).await;
+        let answer = self.peers.ask_zone(zone, &self.build_question(mesh, Some(zone), topic(dataplane))).await;
         Ok(answer.map_err(|why| ExplainFailure::Unreachable { zone: zone.to_owned(), why })??)
     }
 
@@ -194,8 +200,14 @@ impl Explainer {
         if self.site.zone().is_some() {
             return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
         }
-        let question = ExplainQuestion { mesh: mesh.to_owned(), topic: ArrivalTopic::Arrival(arriving) };
+        let question = self.build_question(mesh, Some(zone), ArrivalTopic::Arrival(arriving));
         self.peers.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
+    }
+
+    /// `zone` is the zone that a global control plane asks.
+    fn build_question<T>(&self, mesh: &str, zone: Option<&str>, topic: T) -> ExplainQuestion<T> {
+        let assumed = self.draft.as_deref().zip(zone).map(|(draft, zone)| propose_copies(draft, zone));
+        ExplainQuestion { mesh: mesh.to_owned(), topic, assumed }
     }
 
     /// Answers a question in this zone.
@@ -213,12 +225,23 @@ impl Explainer {
             unapplied.items.retain(|item| item.reason != FaultReason::PassthroughBypassed);
         }
         let state = self.store.snapshot();
+        let received = question.assumed.and_then(|copies| {
+            let (txn, _) = copies.receive(&state, self.store.namespace_of_copies());
+            DraftState::new(state.clone(), clock::now()).apply(&txn).ok()
+        });
+        let view = self.views.mesh_view(&state, &question.mesh);
+        let changed = received.or_else(|| self.draft.as_ref().map(|draft| draft.changes())).map(|it| view.fold(&it).0);
         question.topic.explain(MeshFacts {
-            view: &self.views.mesh_view(&state, &question.mesh),
+            view: changed.as_ref().unwrap_or(&view),
             metadata: &|key| read_metadata(&state, key).unwrap_or_default(),
             caveats: &|key| list_caveats(&state, &unapplied, key),
         })
     }
+}
+
+/// The copies that a zone would get of the policies in a draft.
+pub(crate) fn propose_copies(draft: &DraftState, zone: &str) -> ProposedCopies {
+    ProposedCopies::between(&ZonePeer::new(zone), draft.base(), draft.state(), &draft.changes()).0
 }
 
 fn list_caveats(state: &State, unapplied: &UnappliedList, dataplane: &Key) -> Vec<Caveat> {

@@ -26,6 +26,7 @@ use crate::traffic::cache::ProblemCache;
 use crate::traffic::callers::CallerReviewer;
 use crate::traffic::changes::ChangeFinder;
 use crate::traffic::collect::TrafficInspector;
+use crate::trial::RemedyTrial;
 use crate::views::MeshViews;
 
 /// The settings of the components whose work the inspections repeat or judge.
@@ -46,10 +47,15 @@ impl InspectorSettings {
     /// The defaults of a site, without access to proxies.
     pub fn new(site: &Site) -> Self {
         let view = match site {
-            Site::Global => ViewSettings { zone: "".into(), mode: Mode::Global, ..ViewSettings::default() },
-            Site::Zone { name, kubernetes, .. } => {
-                ViewSettings { zone: name.as_str().into(), kubernetes: *kubernetes, ..ViewSettings::default() }
+            Site::Global => {
+                ViewSettings { zone: "".into(), mode: Mode::Global, is_standalone: false, ..ViewSettings::default() }
             }
+            Site::Zone { name, kubernetes, federated } => ViewSettings {
+                zone: name.as_str().into(),
+                kubernetes: *kubernetes,
+                is_standalone: !federated,
+                ..ViewSettings::default()
+            },
         };
         Self {
             view,
@@ -92,13 +98,19 @@ impl Inspector {
         let faults = || Arc::clone(&status.faults);
         let ledger = LedgerReader::default();
         let views = MeshViews { running: status.running.clone(), settings: Arc::new(view) };
-        let explainer =
-            Explainer { store: store(), site: site(), peers: peers(), faults: faults(), views: views.clone() };
+        let explainer = Explainer {
+            store: store(),
+            site: site(),
+            peers: peers(),
+            faults: faults(),
+            views: views.clone(),
+            draft: None,
+        };
         let failover =
             FailoverExaminer { store: store(), site: site(), peers: peers(), calls: calls(), views: views.clone() };
         let callers =
             CallerReviewer { store: store(), site: site(), peers: peers(), calls: calls(), views: views.clone() };
-        let traffic = TrafficInspector {
+        let mut traffic = TrafficInspector {
             store: store(),
             site: site(),
             calls: calls(),
@@ -106,6 +118,7 @@ impl Inspector {
             changes: ChangeFinder { store: store(), site: site(), peers: peers(), history: history.clone() },
             callers: callers.clone(),
             explainer: explainer.clone(),
+            remedies: None,
             thresholds: traffic_thresholds,
             tolerated_services,
             problem_cache: ProblemCache::default(),
@@ -119,6 +132,7 @@ impl Inspector {
             controllers,
             controller_index: IndexCache::default(),
         };
+        traffic.remedies = Some(Arc::new(RemedyTrial { previewer: previewer.clone(), peers: peers() }));
         let rollouts = RolloutObserver {
             store: store(),
             site: site(),

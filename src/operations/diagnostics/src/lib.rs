@@ -40,6 +40,7 @@ mod proxy_in_zone;
 mod rollouts;
 mod search;
 mod traffic;
+mod trial;
 mod views;
 mod zone_answers;
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use analysis::observed::list_newly_denied;
 use analysis::preview::{
-    LIMITING_KINDS, MeasuredTraffic, MeshComparison, compare, list_exceeded_limits, omit_active_callers, rank_by_rate,
+    LIMITING_KINDS, MeasuredTraffic, MeshComparison, PreviewDetail, compare, list_exceeded_limits, omit_active_callers,
+    rank_by_rate,
 };
 use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use controllers::{ControllerSettings, IndexCache};
@@ -76,7 +77,7 @@ impl Previewer {
     ///
     /// # Errors
     /// If a write of the controllers fails, or a generated resource cannot be read.
-    pub fn preview_draft(&self, draft: &mut DraftState) -> Result<DraftEffects, EffectsError> {
+    pub fn preview_draft(&self, draft: &mut DraftState, detail: PreviewDetail) -> Result<DraftEffects, EffectsError> {
         let DraftEffects { mut effects, mut limited } = DraftEffects::default();
         if let Some(settings) = &self.controllers
             && !controllers::forecast(draft, settings, &self.controller_index)?
@@ -101,7 +102,7 @@ impl Previewer {
             changes.iter().map(|Change { key, .. }| if key.kind == MESH { &key.name } else { &key.mesh }).collect();
         for mesh in meshes {
             if changes.iter().any(|change| MeshView::holds(mesh, &change.key)) {
-                let views = self.add_mesh(draft.base(), mesh, &changes, &mut effects)?;
+                let views = self.add_mesh(draft.base(), mesh, &changes, detail, &mut effects)?;
                 limited.extend(changes_limits(&changes).then_some(views));
             }
         }
@@ -139,11 +140,12 @@ impl Previewer {
         state: &State,
         view: &MeshView,
         changes: &[Change],
+        detail: PreviewDetail,
     ) -> Result<MeshComparison, xds::json::JsonError> {
         let mesh = &**view.mesh();
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
         let mut comparison =
-            compare(view, changes, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
+            compare(view, changes, detail, metadata, |name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))?;
         if comparison.effect.denied_calls.total > 0 {
             let read_callers = |is_wanted: &dyn Fn(&_) -> bool| self.calls.read_callers(mesh, is_wanted);
             comparison.effect.denied_callers =
@@ -158,11 +160,13 @@ impl Previewer {
         state: &State,
         mesh: &str,
         changes: &[Change],
+        detail: PreviewDetail,
         effects: &mut ZoneEffects,
     ) -> Result<[Arc<MeshView>; 2], EffectsError> {
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
         let view = self.views.mesh_view(state, mesh);
-        let MeshComparison { effect, unapplied, distrusted, after, .. } = self.compare_mesh(state, &view, changes)?;
+        let MeshComparison { effect, unapplied, distrusted, after, .. } =
+            self.compare_mesh(state, &view, changes, detail)?;
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);
             let list = if item.reason.is_warning() { &mut effects.warnings } else { &mut effects.unapplied };
@@ -181,7 +185,7 @@ impl Previewer {
         let mut draft = DraftState::new(self.store.snapshot(), clock::now());
         let (txn, refused) = copies.receive(draft.base(), self.store.namespace_of_copies());
         draft.apply(&txn)?;
-        let mut effects = self.add_measurements(self.preview_draft(&mut draft)?).await;
+        let mut effects = self.add_measurements(self.preview_draft(&mut draft, PreviewDetail::Everything)?).await;
         let names = GlobalNames { state: draft.state(), site: &self.site };
         for item in effects.unapplied.iter_mut().chain(&mut effects.warnings) {
             *item = names.replace_item(std::mem::take(item));

@@ -15,14 +15,15 @@ use model::kinds::mesh_rollout::{
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kri::display_name;
 use model::labels::{Site, ZONE};
-use model::registry::{DATAPLANE, MESH_ROLLOUT, MESH_ZONE_ADDRESS};
-use model::{Change, Key};
+use model::registry::{DATAPLANE, MESH, MESH_ROLLOUT, MESH_ZONE_ADDRESS};
+use model::{Change, Key, Labels, Timestamp};
 use rollouts::{
-    DrainStage, RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults, rate_candidates,
+    DrainStage, RolloutBaseline, RolloutZones, StageFacts, StageObservation, StageRequest, ZoneCandidates, ZoneResults,
+    rate_candidates,
 };
 use serde::{Deserialize, Serialize};
 use status::{CallReader, PeerClient, Question, StageReport, StatusError, run_blocking};
-use store::Store;
+use store::{Store, Txn};
 use xds::MeshView;
 use xds::generators::dataplane::{inbounds, zone_listeners};
 use xds::view::{DataplaneEntry, Details, PolicyReach, name_workload};
@@ -31,6 +32,8 @@ use zones::flow::{ZonePeer, copy_staged_policies};
 use crate::preview::{PreviewQuestion, Previewer, add_exceeded_limits, changes_limits};
 use crate::traffic::collect::TrafficInspector;
 use crate::views::MeshViews;
+
+const BASELINE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks a zone which of its proxies these policies would change, and which calls they would break.
 #[derive(Debug, Serialize, Deserialize)]
@@ -160,7 +163,8 @@ impl RolloutObserver {
         let changes = list_changes(&mesh, policies.iter().map(|(new, staged)| (new, staged)), namespace, |key| {
             view.resource(key)
         })?;
-        let comparison = self.previewer.compare_mesh(&state, &view, &changes)?;
+        let comparison =
+            self.previewer.compare_mesh(&state, &view, &changes, analysis::preview::PreviewDetail::Everything)?;
         Ok(RolloutPreview { views: [view, Arc::new(comparison.after)], changes, effect: comparison.effect })
     }
 
@@ -196,7 +200,14 @@ impl RolloutObserver {
             query.served.clone_from(&served);
         }
         let drain = staged.as_ref().and_then(|it| DrainStage::from_changes(&it.changes, &view.settings().zone));
-        let report = self.calls.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
+        let mut report = self.calls.collect_stage(query.clone(), staged.as_ref().map(|it| &it.rollout.key)).await?;
+        if let Some(staged) = &staged {
+            let created = staged.rollout.meta.creation_time;
+            match state.record(&RolloutBaseline::record(&request.mesh)).filter(|it| it.creation_time == created) {
+                Some(baseline) => baseline.restore(&mut report.traffic),
+                None => self.keep_baseline(&view, &request, &reach, created).await?,
+            }
+        }
         let observe = move || {
             let StageReport { traffic, answered, rejections } = report;
             let facts = StageFacts {
@@ -216,6 +227,28 @@ impl RolloutObserver {
             facts.observe()
         };
         Ok(run_blocking(observe).await)
+    }
+
+    /// Stores the earlier calls of all proxies that a rollout will change. If that fails, the next observation tries again.
+    async fn keep_baseline(
+        &self,
+        view: &MeshView,
+        request: &StageRequest,
+        reach: &[PolicyReach],
+        creation_time: Timestamp,
+    ) -> Result<(), StageError> {
+        let changed = view.dataplanes().filter(|entry| reach.iter().any(|it| it.proxies.contains(entry.name())));
+        let entries = Vec::from_iter(changed.cloned());
+        let query = StageQuery { served: list_served(view, &entries), ..build_query(view, request, &entries) };
+        let baseline = RolloutBaseline::new(creation_time, &self.calls.collect_stage(query, None).await?.traffic);
+        let record = RolloutBaseline::record(&request.mesh);
+        let Ok(spec) = record.encode(&baseline) else { return Ok(()) };
+        let txn = Txn::new().put_owned(record.key(), Labels::new(), spec, Key::global(MESH, &request.mesh));
+        // A zone without a quorum must still judge its stage.
+        if !tokio::time::timeout(BASELINE_TIMEOUT, self.store.commit(txn)).await.is_ok_and(|it| it.is_ok()) {
+            tracing::debug!(mesh = request.mesh, "could not store the calls from before a rollout");
+        }
+        Ok(())
     }
 }
 

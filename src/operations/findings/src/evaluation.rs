@@ -1,6 +1,7 @@
 //! The problems that one source sees at one time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use api_types::RecordedFinding;
 use api_types::checks::Finding;
@@ -20,6 +21,8 @@ pub(crate) struct Evaluation {
     pub(crate) candidates: Vec<OpenFinding>,
     /// The IDs of the candidates whose calls have failed too briefly to start a finding. They still keep an open one from ending.
     pub(crate) brief_ids: BTreeSet<String>,
+    /// When the calls of candidates were last reported to fail. A problem is seen for a while after that.
+    pub(crate) last_failures: BTreeMap<String, Timestamp>,
     pub(crate) time: Timestamp,
 }
 
@@ -40,6 +43,10 @@ impl Evaluation {
             let id = identify(finding, zone);
             let calls = finding.evidence.calls.as_deref();
             let is_brief = calls.is_some_and(|calls| calls.duration_s < CALLS_DURATION_MIN_S);
+            let lasted = calls.map(|calls| Duration::from_secs(calls.duration_s.into()));
+            if let Some(last) = finding.evidence.since.zip(lasted).and_then(|(since, it)| since.checked_add(it).ok()) {
+                evaluation.last_failures.entry(id.clone()).and_modify(|it| *it = last.max(*it)).or_insert(last);
+            }
             let position = *positions.entry(id.clone()).or_insert(evaluation.candidates.len());
             if let Some(known) = evaluation.candidates.get_mut(position) {
                 known.finding.count += 1;
@@ -64,7 +71,8 @@ impl Evaluation {
         records: impl IntoIterator<Item = RecordedFinding>,
         time: Timestamp,
     ) -> Self {
-        let mut evaluation = Self { source, candidates: Vec::new(), brief_ids: BTreeSet::new(), time };
+        let mut evaluation =
+            Self { source, candidates: Vec::new(), brief_ids: BTreeSet::new(), last_failures: BTreeMap::new(), time };
         records.into_iter().for_each(|finding| evaluation.add(finding, None));
         evaluation
     }

@@ -20,6 +20,8 @@ const ENDED_KEPT_S: i64 = 600;
 const ENDED_MAX: usize = 150;
 /// The JSON must fit into a ConfigMap.
 const BYTES_MAX: usize = 800 << 10;
+/// Findings about one service that began further apart are separate incidents.
+const TOGETHER_S: i64 = 60;
 const BASELINES_MAX: usize = 8;
 
 /// The stored findings of a control plane. Replicas of different releases read this JSON.
@@ -150,16 +152,19 @@ impl Ledger {
         count < OPEN_RESERVED || (count < group_max && alike.len() < OPEN_MAX)
     }
 
-    /// Opens a finding. It joins the incident of an open finding about its root cause, or about its own service.
+    /// Opens a finding. It joins the incident of an open finding about its root cause, or of one about its own service that began with it.
     pub(crate) fn start(&mut self, mut new: OpenFinding) {
         let own_service = new.finding.service.as_ref().filter(|service| *service != PASSTHROUGH);
         let service = new.finding.root_cause.as_ref().or(own_service);
-        let root = self.open.iter().map(|open| &open.finding).find(|open| {
+        let distance_s = |open: &&RecordedFinding| (open.start.as_second() - new.finding.start.as_second()).abs();
+        let related = self.open.iter().map(|open| &open.finding).filter(|open| {
             (&open.zone, &open.mesh) == (&new.finding.zone, &new.finding.mesh)
                 && open.severity <= new.finding.severity
                 && service.is_some()
                 && open.service.as_ref() == service
+                && (new.finding.root_cause.is_some() || distance_s(open) <= TOGETHER_S)
         });
+        let root = related.min_by_key(distance_s);
         if let Some(root) = root.filter(|_| !matches!(new.source, FindingSource::Zone(_))) {
             new.finding.incident.clone_from(&root.incident);
         }

@@ -84,7 +84,7 @@ impl Scene {
             if method == Method::POST && status.is_success() {
                 shared.0.lock().unwrap().push(serde_json::from_str(&body).unwrap());
             }
-            status
+            (status, (status == StatusCode::TOO_MANY_REQUESTS).then_some([("retry-after", "60")]), ())
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut settings = SettingsTree::defaults().clone();
@@ -179,6 +179,24 @@ async fn an_incident_is_announced_once_and_resolved_once_across_a_change_of_lead
 }
 
 #[tokio::test]
+async fn a_later_outage_of_a_service_is_its_own_incident_and_ends_with_its_last_failure() {
+    let scene = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
+    let mut monitor = scene.start_monitor(Some("east"));
+    let mut denied = failing("db", None, 20);
+    denied.evidence.calls.iter_mut().for_each(|calls| Arc::get_mut(calls).unwrap().is_denial = true);
+    scene.set_calls(vec![denied.clone()]);
+    scene.run(&mut monitor, 30).await;
+    let start = Timestamp::from_second(*scene.now_s.lock().unwrap()).unwrap();
+    scene.set_calls(vec![denied.clone(), failing("db", None, 20).since(Some(start))]);
+    scene.run(&mut monitor, 10).await;
+    scene.set_calls(vec![denied]);
+    scene.run(&mut monitor, 10).await;
+    let [outage] = &scene.read_ledger().ended.clone()[..] else { panic!("not one ended finding") };
+    assert_eq!(outage.incident, outage.id);
+    assert_eq!(outage.end.map(|end| end.as_second() - outage.start.as_second()), Some(20));
+}
+
+#[tokio::test]
 async fn a_problem_that_keeps_returning_stays_open() {
     let scene = Scene::new(keys::NOTIFICATIONS_WEBHOOK_URLS).await;
     let mut monitor = scene.start_monitor(Some("east"));
@@ -207,6 +225,18 @@ async fn a_failing_receiver_is_a_finding_and_gets_its_messages_later() {
     let text = scene.run(&mut monitor, 1).await[0]["text"].to_string();
     assert!(text.contains("*Error: NoInstance*") && text.contains("&lt;!channel&gt;"), "{text}");
     assert_eq!(scene.read_ledger().list_open().count(), 1);
+}
+
+#[tokio::test]
+async fn a_receiver_gets_no_request_before_the_time_that_it_has_asked_for() {
+    let scene = Scene::new(keys::NOTIFICATIONS_ALERTMANAGER_URLS).await;
+    let mut monitor = scene.start_monitor(None);
+    *scene.status.lock().unwrap() = StatusCode::TOO_MANY_REQUESTS;
+    scene.set_calls(vec![failing("db", None, 20)]);
+    scene.run(&mut monitor, 1).await;
+    *scene.status.lock().unwrap() = StatusCode::OK;
+    assert_eq!(scene.run(&mut monitor, 5).await.len(), 0);
+    assert_eq!(scene.run(&mut monitor, 1).await.len(), 1);
 }
 
 #[tokio::test]

@@ -38,6 +38,8 @@ pub(crate) struct Tracker {
     first_seen: BTreeMap<FindingSource, BTreeMap<String, Timestamp>>,
     /// Since when each open finding has not been seen.
     absent_since: BTreeMap<String, Timestamp>,
+    /// When the calls of each open finding last failed.
+    last_failures: BTreeMap<String, Timestamp>,
 }
 
 impl Tracker {
@@ -48,7 +50,8 @@ impl Tracker {
         }
         self.end_absent(ledger, &evaluation, may_end);
 
-        let Evaluation { source, candidates, brief_ids, time } = evaluation;
+        let Evaluation { source, candidates, brief_ids, last_failures, time } = evaluation;
+        self.last_failures.extend(last_failures);
         let earlier = self.first_seen.remove(&source).unwrap_or_default();
         let mut waiting = BTreeMap::new();
         for mut candidate in candidates {
@@ -68,6 +71,7 @@ impl Tracker {
             }
         }
         self.first_seen.insert(source, waiting);
+        self.last_failures.retain(|id, _| ledger.is_open(id));
     }
 
     fn end_absent(&mut self, ledger: &mut Ledger, evaluation: &Evaluation, may_end: impl Fn(&str) -> bool) {
@@ -85,7 +89,7 @@ impl Tracker {
                 source.delays().end_s
             };
             if now.as_second() - absent_since.as_second() >= delay_s && may_end(&id) {
-                ledger.end(&id, absent_since);
+                ledger.end(&id, self.last_failures.get(&id).map_or(absent_since, |last| absent_since.min(*last)));
             }
         }
         self.absent_since.retain(|id, _| ledger.is_open(id));

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api_types::{Excerpt, HistoryChange, HistoryEntry, HistoryPage};
+use model::labels::{self, LabelSubject, Site};
 use model::registry::MESH;
 use model::{Key, Meta, Resource, Timestamp};
-use store::{State, Store};
+use store::{State, Store, Txn};
 
 use crate::filter::HistoryFilter;
 use crate::record::{RecordCache, StoredRecord, Versions, differences};
@@ -92,6 +93,28 @@ impl HistoryReader {
             Some(((record.entry.revision, key), policies))
         };
         self.read_unexpired(state).iter().filter(|record| record.entry.time >= since).filter_map(read).collect()
+    }
+
+    /// The transaction that `kumactl rollback --before` would cause for a policy, for a trial. `None` if that is not known.
+    pub fn plan_undo(&self, state: &State, revision: u64, key: &Key, site: &Site) -> Option<Txn> {
+        let records = self.read_unexpired(state);
+        let record = records.iter().find(|it| it.entry.revision == revision && it.entry.resource.is(key))?;
+        let [before, _]: Versions = serde_json::from_str(record.versions).ok()?;
+        let Some(before) = before else { return state.get(key).map(|_| Txn::new().delete(key.clone())) };
+        let spec = key.kind.codec.admit(before.spec).ok().filter(|_| before.omission.is_none())?;
+        let labels = match state.get(key) {
+            Some(stored) => {
+                let written = KeptVersion::new(stored).labels;
+                let computed = stored.meta.labels.iter().filter(|(label, _)| written.get(label).is_none());
+                computed.chain(before.labels.iter()).map(|(label, value)| (label.clone(), value.clone())).collect()
+            }
+            // On Kubernetes, they depend on the namespace of the object.
+            None if self.store.namespace_of_copies().is_some() => return None,
+            None => {
+                labels::compute(&before.labels, &LabelSubject::new(key.kind, &spec, &key.mesh, &key.name), site).ok()?
+            }
+        };
+        Some(Txn::new().put(key.clone(), labels, spec))
     }
 
     /// The leader deletes expired records only after two days, and never the newest one.

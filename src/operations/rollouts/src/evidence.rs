@@ -71,10 +71,21 @@ impl<'a> StageCalls<'a> {
         self.reach.iter().map(|reach| self.list_own_rows(reach).map(count).fold(0, u64::saturating_add)).collect()
     }
 
+    /// The same calls as the callers report them, if they know of more failures. They may report first, and only they see timeouts.
+    fn select_worse<'b>(&'b self, own: &'b CallRow<'a>) -> &'b CallRow<'a> {
+        let count_failed = |row: &CallRow<'_>| row.calls.staged.failed(|_| true);
+        let is_worse = |it: &&CallRow<'_>| {
+            (own.viewpoint, it.viewpoint, it.port) == (CallViewpoint::Received, CallViewpoint::Reached, own.port)
+                && count_failed(it) > count_failed(own)
+        };
+        self.rows.get(own.group).into_iter().flatten().find(is_worse).unwrap_or(own)
+    }
+
     /// The numbers for the report.
     pub(crate) fn count_calls(&self) -> StageCounts {
         let rows = self.reach.iter().flat_map(|reach| self.list_own_rows(reach));
-        let counted = BTreeMap::from_iter(rows.map(|row| ((row.port, row.viewpoint, row.group), row)));
+        let counted =
+            BTreeMap::from_iter(rows.map(|row| ((row.port, row.viewpoint, row.group), self.select_worse(row))));
         let [mut staged, mut before, mut others] = <[CallTally; 3]>::default();
         for row in counted.values() {
             before.add(&row.calls.before);

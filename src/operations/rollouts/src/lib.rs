@@ -14,6 +14,7 @@
 //! | `authors` | who has asked for a rollout, and the end of the rollouts of a revoked user |
 //! | `selection` | which proxies a stage gets |
 //! | `calls` | whether the calls of a stage are worse than before the rollout, and worse than at the other proxies |
+//! | `baseline` | the failures from before a rollout, which are stored so that they survive a restart |
 //! | `backends` | whether one backend of a route is worse than the others |
 //! | `drains` | how the stages of MeshDrains differ: calls move on purpose, and the drained zone may fail |
 //! | `observation` | a zone's report about the proxies and calls of a stage |
@@ -26,6 +27,7 @@
 mod authors;
 mod automatic;
 mod backends;
+mod baseline;
 mod calls;
 mod controller;
 mod drains;
@@ -41,6 +43,7 @@ mod undo;
 
 pub use authors::RevokedAuthor;
 pub use automatic::{CompletedWrite, DirectWrite};
+pub use baseline::RolloutBaseline;
 pub use controller::{RolloutZones, run};
 pub use drains::DrainStage;
 pub use observation::{StageFacts, StageObservation, StageRequest, ZoneResults};

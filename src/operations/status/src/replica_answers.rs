@@ -16,6 +16,7 @@ use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::{ReplicaRefusal, ZoneReply};
 use crate::reports::callers::ReplicaCallersQuestion;
+use crate::reports::charts::ArchiveQuestion;
 use crate::reports::monitors::{MonitorQuestion, MonitorRole};
 use crate::reports::stage::ReplicaStageQuestion;
 use crate::reports::traffic::ReplicaTrafficQuestion;
@@ -25,11 +26,11 @@ use crate::zone_vitals::ConnectedZonesQuestion;
 impl StatusService {
     /// Answers a message of another replica, or says why there is no answer.
     pub async fn answer_replica(&self, message: &Value) -> Value {
-        let running = self.running.as_deref();
+        let running = self.running.as_ref();
         let zones = self.peers.zones.as_deref();
         let dispatcher = Dispatcher::new(message.to_string())
-            .on(|_: ReplicaFaultsQuestion| ready(self.faults.own_faults()))
-            .on(|FilteredReplicaFaultsQuestion(filter)| ready(self.faults.list_own_faults(Some(&filter))))
+            .on(|_: ReplicaFaultsQuestion| self.faults.read_own_faults(None))
+            .on(|FilteredReplicaFaultsQuestion(filter)| self.faults.read_own_faults(Some(filter)))
             .on(|_: SchemaQuestion| ready(PeerSchema::Current.list_names()))
             .on(|ReplicaStreamsQuestion(proxies)| ready(self.streams.find_own_streams(&proxies)))
             .on(|_: ConnectedProxiesQuestion| ready(self.streams.list_own_proxies()))
@@ -38,6 +39,7 @@ impl StatusService {
                 ready(MonitorRole { leads: self.store.leadership().borrow().leads, has_receivers: self.has_receivers })
             })
             .on(|ReplicaTrafficQuestion(query)| self.calls.read_own_traffic(query))
+            .on(|_: ArchiveQuestion| self.calls.edit_charts(|charts| charts.zone.clone()))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.calls.read_recent_callers(&mesh, &|_| true)))
             .try_on(|question: ReplicaStageQuestion| self.calls.read_own_stage(question))
             .try_on(|question: ReplicaPropagationQuestion| async move {

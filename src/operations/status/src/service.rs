@@ -61,6 +61,7 @@ impl StatusService {
             peers: peers.clone(),
         };
         let faults = Arc::new(FaultCollector {
+            started: clock::now(),
             store: Arc::clone(&store),
             site: site.clone(),
             instance_id: instance_id.clone(),
@@ -94,6 +95,7 @@ impl StatusService {
             running: running.clone(),
             peers: peers.clone(),
             stored_callers: Arc::default(),
+            charts: Arc::default(),
         };
         Self {
             store,

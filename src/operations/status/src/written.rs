@@ -1,6 +1,7 @@
 //! Finds the resources that a revision wrote, and the revision that last changed a resource.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use controllers::backend_refs::REFERRING;
 use model::kinds::mesh_request_authentication::{MeshRequestAuthentication, RequestAuthenticationStatus};
@@ -25,33 +26,54 @@ pub(crate) fn is_known(state: &State, revision: Revision) -> bool {
     state.since(revision).is_some() || state.iter().any(|it| it.meta.version == revision.0)
 }
 
-/// The last change of a resource, up to a revision, that can affect proxies. A repeated write or a new condition affects none,
+/// The last change of each resource, up to a revision, that can affect proxies. A repeated write or a new condition affects none,
 /// so waiting for that would succeed too early. If the change is too old, the resource counts as created.
-pub(crate) fn last_change(state: &State, key: &Key, up_to: Revision) -> Option<(Revision, Change)> {
-    let mut oldest = state.get(key);
-    for batch in state.recent_batches() {
-        let Ok(index) = batch.changes.binary_search_by(|change| change.key.cmp(key)) else { continue };
-        let change = &batch.changes[index];
-        let is_same = change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| is_same_for_proxies(a, b));
-        if batch.revision <= up_to && !is_same {
-            return Some((batch.revision, change.clone()));
+pub(crate) fn list_last_changes<'a>(
+    state: &State,
+    keys: impl IntoIterator<Item = &'a Key>,
+    up_to: Revision,
+) -> Vec<(Revision, Change)> {
+    let mut oldest = BTreeMap::from_iter(keys.into_iter().map(|key| (key, state.get(key))));
+    let mut found = Vec::new();
+    for (revision, change) in
+        state.recent_batches().flat_map(|batch| batch.changes.iter().map(|it| (batch.revision, it)))
+    {
+        if oldest.is_empty() {
+            break;
         }
-        oldest = change.before.as_ref();
+        let Some(version) = oldest.get_mut(&change.key) else { continue };
+        *version = change.before.as_ref();
+        let is_same = change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| is_same_for_proxies(a, b));
+        if revision <= up_to && !is_same {
+            oldest.remove(&change.key);
+            found.push((revision, change.clone()));
+        }
     }
-    Some((Revision(oldest?.meta.version), Change { key: key.clone(), before: None, after: oldest.cloned() }))
+    found.extend(oldest.into_values().flatten().map(|stored| {
+        (
+            Revision(stored.meta.version),
+            Change { key: stored.key.clone(), before: None, after: Some(Arc::clone(stored)) },
+        )
+    }));
+    found.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
+    found
 }
 
-/// The changes that revert the [`last_change`] of each resource.
+/// The revision of the last change of each resource, as far as it is known.
+pub(crate) fn list_last_revisions<'a>(state: &State, keys: impl IntoIterator<Item = &'a Key>) -> Vec<Revision> {
+    list_last_changes(state, keys, state.revision()).into_iter().map(|(revision, _)| revision).collect()
+}
+
+/// The changes that revert the last change of each resource.
 pub(crate) fn undo_last_changes(state: &State, keys: &[Key]) -> Vec<Change> {
-    let changes = keys.iter().filter_map(|key| last_change(state, key, state.revision()));
+    let changes = list_last_changes(state, keys, state.revision()).into_iter();
     changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect()
 }
 
 /// Adds the permissions of the same and later revisions: of two that deny the same call, neither makes a difference alone.
 pub(crate) fn undo_later_permissions(state: &State, view: &MeshView, undo: &[Change]) -> Vec<Change> {
     let is_permission = |it: &&Change| [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&it.key.kind);
-    let own = undo.iter().filter(is_permission).filter_map(|it| last_change(state, &it.key, state.revision()));
-    let first = own.map(|(revision, _)| revision).min();
+    let first = list_last_revisions(state, undo.iter().filter(is_permission).map(|it| &it.key)).into_iter().min();
     let later = state
         .recent_batches()
         .take_while(|batch| first.is_some_and(|first| batch.revision >= first))
@@ -78,10 +100,9 @@ pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
         || issuers.any(|rule| keys.and_then(|it| it.find_current(rule)).is_none())
 }
 
-/// The revision that proxies need for a write of these resources. The keys of an issuer are stored after its policy.
-pub(crate) fn include_issuer_keys(state: &State, keys: &[Key], written: Revision) -> Revision {
-    let policies = keys.iter().filter(|key| key.kind == MESH_REQUEST_AUTHENTICATION);
-    policies.filter_map(|key| Some(last_change(state, key, state.revision())?.0)).fold(written, Revision::max)
+/// The further revisions that proxies need for a write of these resources. The keys of an issuer are stored after its policy.
+pub(crate) fn list_issuer_revisions(state: &State, keys: &[Key]) -> Vec<Revision> {
+    list_last_revisions(state, keys.iter().filter(|key| key.kind == MESH_REQUEST_AUTHENTICATION))
 }
 
 fn is_same_for_proxies(a: &Resource, b: &Resource) -> bool {
@@ -112,7 +133,7 @@ mod tests {
         for txn in [put(1), put(2), status, put(2), Txn::new().delete(key.clone())] {
             state.apply(&txn, Timestamp::default(), 1).unwrap();
         }
-        let last = [1, 2, 3, 4, 5].map(|up_to| last_change(&state, &key, Revision(up_to)).unwrap().0.0);
+        let last = [1, 2, 3, 4, 5].map(|up_to| list_last_changes(&state, [&key], Revision(up_to))[0].0.0);
         assert_eq!(last, [1, 2, 2, 2, 5]);
         assert_eq!(keys(&state, Revision(5)), [key]);
     }

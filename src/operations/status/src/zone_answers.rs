@@ -1,5 +1,6 @@
 //! The answers of a zone to its global control plane about faults and propagation.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::{PropagationTotal, UnappliedList};
@@ -8,14 +9,15 @@ use store::Revision;
 use crate::error::StatusError;
 use crate::faults::own::FaultCollector;
 use crate::global_names::GlobalNames;
-use crate::propagation::own::{Awaited, PropagationCollector, WAIT_MAX};
+use crate::propagation::awaited::Awaited;
+use crate::propagation::own::{PropagationCollector, WAIT_MAX};
 use crate::propagation::replicas;
 use crate::questions::filter::StatusFilter;
 use crate::questions::zone_questions::ZonePropagationQuestion;
 
 impl FaultCollector {
     /// Answers [`crate::ZoneFaultsQuestion`] and [`crate::FilteredZoneFaultsQuestion`].
-    pub async fn report_faults_to_global(&self, filter: Option<StatusFilter>) -> UnappliedList {
+    pub async fn report_faults_to_global(self: &Arc<Self>, filter: Option<StatusFilter>) -> UnappliedList {
         let mut list = self.collect_replica_faults_for(filter.as_ref()).await;
         let names = GlobalNames { state: &self.store.snapshot(), site: &self.site };
         list.all_mut().for_each(|item| *item = names.replace_item(std::mem::take(item)));
@@ -38,7 +40,7 @@ impl PropagationCollector {
         let running = self.running.as_ref().ok_or(StatusError::NoProxies)?;
         let awaited = if question.newest { Awaited::Newest } else { Awaited::Revision(Revision(question.revision)) };
         let wait = Duration::from_millis(question.wait_ms).min(WAIT_MAX);
-        let mut total = replicas::collect(self, &**running, &awaited, wait, question.filter).await;
+        let mut total = replicas::collect(self, running, &awaited, wait, question.filter).await;
         let names = GlobalNames { state: &self.store.snapshot(), site: &self.site };
         for proxies in &mut total.propagation.acknowledged_by {
             for name in proxies.altered.iter_mut().chain(&mut proxies.undetermined) {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api_types::{ZoneSummaries, ZoneSummary, ZoneVitals};
+use api_types::{Verdict, ZoneSummaries, ZoneSummary, ZoneVitals};
+use model::kinds::mesh_drain::DrainConf;
 use model::kinds::zone::Zone;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry;
@@ -32,13 +33,15 @@ impl PeerClient {
         Gathered { answers: answers.into_values().chain(own).flatten().collect(), unreachable }
     }
 
-    /// All zones in `state`, connected or not.
+    /// All zones in `state`, connected or not. [`crate::judge_zones`] adds the verdicts.
     ///
     /// # Errors
     /// If this is not a global control plane.
     pub async fn summarize_zones(&self, state: &State) -> Result<ZoneSummaries, StatusError> {
         self.zones.as_ref().ok_or(StatusError::NoZones)?;
         let Gathered { answers: mut zones, unreachable: unknown } = self.collect_zone_vitals().await;
+        let drains = state.list_kind(registry::MESH_DRAIN).filter(|it| it.label(model::labels::ZONE).is_none());
+        let drains = Vec::from_iter(drains.filter_map(|it| DrainConf::from_policy(it)));
         let items = state.list_kind(registry::ZONE).map(|zone| {
             let name = zone.key.name.to_string();
             let insight: Option<&ZoneInsight> = state.spec(&ZoneInsight::key(&name));
@@ -49,9 +52,19 @@ impl PeerClient {
             let since =
                 last.and_then(|last: &KdsSubscription| if online { last.connect_time } else { last.disconnect_time });
             let enabled = zone.spec::<Zone>().is_none_or(Zone::is_enabled);
-            ZoneSummary { name, enabled, online, unconfirmed, since: since.map(|time| time.0.to_string()), vitals }
+            let drained = drains.iter().any(|it| it.whole_zone() == Some(&name) && it.service.is_none());
+            ZoneSummary {
+                name,
+                verdict: Verdict::default(),
+                enabled,
+                drained,
+                online,
+                unconfirmed,
+                since: since.map(|time| time.0.to_string()),
+                vitals,
+            }
         });
         let items: Vec<_> = items.collect();
-        Ok(ZoneSummaries { total: items.len(), items, unknown })
+        Ok(ZoneSummaries { verdict: Verdict::default(), total: items.len(), items, unknown })
     }
 }

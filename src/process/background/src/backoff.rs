@@ -1,6 +1,15 @@
-//! Exponential backoff.
+//! Pauses that grow while something does not succeed.
 
 use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The pause between two looks for something that has no event, and is expected soon after `since`. It adds at most a sixteenth
+/// to a longer wait.
+pub fn scale_pause(since: Instant, max: Duration) -> Duration {
+    const PAUSE_MIN: Duration = Duration::from_millis(10);
+    (since.elapsed() / 16).max(PAUSE_MIN).min(max)
+}
 
 /// Pauses that double with each failure in a row.
 #[derive(Clone, Copy, Debug)]

@@ -87,7 +87,8 @@ impl CredentialFile {
         if is_pipe && let Some(value) = &self.last().value {
             return Ok(value.clone());
         }
-        let text = tokio::fs::read_to_string(&self.path).await.map_err(FileProblem::Read);
+        let bytes = tokio::fs::read(&self.path).await;
+        let text = bytes.and_then(|bytes| text_files::read_from(&bytes[..])).map_err(FileProblem::Read);
         let mut last = self.last();
         match text.and_then(|text| (self.parse)(&text, last.value.as_deref())) {
             Ok(value) => {
@@ -119,7 +120,7 @@ impl CredentialFile {
             if !metadata.is_file() {
                 return Err(std::io::Error::other("it is not a regular file"));
             }
-            let text = std::fs::read_to_string(&self.path)?;
+            let text = text_files::read(&self.path)?;
             let updated = update.applied_to(&text);
             if updated == text {
                 return Ok(());

@@ -1,5 +1,6 @@
 //! The list of all metrics. Where Kuma has a metric with the same meaning, use its name, unit and labels.
 
+mod calls;
 mod control_plane;
 mod process;
 mod proxies;
@@ -10,6 +11,7 @@ use crate::definition::MetricGroup;
 /// All metrics, in the order of the manual.
 pub const CATALOG: &[MetricGroup] = &[
     control_plane::STATUS,
+    calls::CALLS,
     control_plane::STORE,
     control_plane::ZONES,
     proxies::XDS,

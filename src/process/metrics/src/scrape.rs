@@ -36,8 +36,22 @@ impl MetricScrape {
 
     /// Adds a sample to this scrape only. `labels` are the values of the labels, in the order of the catalog.
     pub fn sample(&mut self, name: &str, labels: &[&str], value: f64) {
+        self.edit_series(name, labels, |series| series.set(value));
+    }
+
+    /// Like [`Self::sample`], but adds to an earlier sample with the same labels.
+    pub fn add(&mut self, name: &str, labels: &[&str], value: f64) {
+        self.edit_series(name, labels, |series| series.increment(value));
+    }
+
+    /// The same for a histogram. Each value comes with the number of its samples.
+    pub fn add_samples(&mut self, name: &str, labels: &[&str], samples: impl Iterator<Item = (f64, u64)>) {
+        self.edit_series(name, labels, |series| samples.for_each(|(value, count)| series.add_samples(value, count)));
+    }
+
+    fn edit_series(&mut self, name: &str, labels: &[&str], edit: impl FnOnce(&Series)) {
         match self.0.get_mut(name).filter(|family| family.definition.labels.len() == labels.len()) {
-            Some(family) => family.series(labels.iter().map(|label| (*label).to_owned()).collect()).set(value),
+            Some(family) => edit(family.series(labels.iter().map(|label| (*label).to_owned()).collect())),
             None => self.sample("metrics_undeclared", &[name], 1.0),
         }
     }
@@ -64,26 +78,26 @@ impl MetricScrape {
     /// The text format 0.0.4 of Prometheus. All samples get the labels `common`.
     pub fn render(&self, common: &[(&str, &str)]) -> String {
         let mut text = String::new();
+        let mut labels = String::new();
         for (&name, Family { definition, series }) in self.0.iter().filter(|(_, family)| !family.series.is_empty()) {
             text.extend(["# HELP ", name, " ", definition.help, "\n# TYPE ", name, " ", definition.ty.name(), "\n"]);
             for (values, series) in series {
                 let own = definition.labels.iter().zip(values).map(|((label, _), value)| (*label, value.as_str()));
-                let labels: String =
-                    common.iter().copied().chain(own).map(|(name, value)| label(name, value)).collect();
-                let mut line = |suffix: &str, labels: &str, value: f64| {
-                    let labels = labels.strip_suffix(',').map(|labels| format!("{{{labels}}}")).unwrap_or_default();
-                    text.extend([name, suffix, &labels, " ", &number(value), "\n"]);
-                };
+                labels.clear();
+                common.iter().copied().chain(own).for_each(|(name, value)| push_label(&mut labels, name, value));
+                let without_bound = labels.len();
                 let mut total = None;
                 for (bound, count) in series.cumulative_buckets() {
-                    line("_bucket", &format!("{labels}{}", label("le", &number(bound))), count as f64);
+                    push_label(&mut labels, "le", &number(bound));
+                    push_line(&mut text, [name, "_bucket"], &labels, count as f64);
+                    labels.truncate(without_bound);
                     total = Some(count);
                 }
                 if let Some(total) = total {
-                    line("_sum", &labels, series.value());
-                    line("_count", &labels, total as f64);
+                    push_line(&mut text, [name, "_sum"], &labels, series.value());
+                    push_line(&mut text, [name, "_count"], &labels, total as f64);
                 } else {
-                    line("", &labels, series.value());
+                    push_line(&mut text, [name, ""], &labels, series.value());
                 }
             }
         }
@@ -91,12 +105,19 @@ impl MetricScrape {
     }
 }
 
-/// `name="value",`. For Prometheus, an empty label is the same as none.
-fn label(name: &str, value: &str) -> String {
-    if value.is_empty() {
-        return String::new();
+/// Appends `name="value",`. For Prometheus, an empty label is the same as none.
+fn push_label(labels: &mut String, name: &str, value: &str) {
+    if value.contains(['\\', '"', '\n']) {
+        labels.extend([name, "=\"", &value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"), "\","]);
+    } else if !value.is_empty() {
+        labels.extend([name, "=\"", value, "\","]);
     }
-    format!("{name}=\"{}\",", value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))
+}
+
+fn push_line(text: &mut String, name: [&str; 2], labels: &str, value: f64) {
+    text.extend(name);
+    text.extend(labels.strip_suffix(',').into_iter().flat_map(|labels| ["{", labels, "}"]));
+    text.extend([" ", &number(value), "\n"]);
 }
 
 pub(crate) fn number(value: f64) -> String {

@@ -45,6 +45,14 @@ impl Series {
         f64::from_bits(self.value.load(Ordering::Relaxed))
     }
 
+    /// Adds so many samples with one value to a histogram.
+    pub(crate) fn add_samples(&self, value: f64, count: u64) {
+        if let Some((_, total)) = self.buckets.iter().find(|(bound, _)| value <= *bound) {
+            total.fetch_add(count, Ordering::Relaxed);
+            GaugeFn::increment(self, value * count as f64);
+        }
+    }
+
     /// Each upper bound, and the number of samples up to it.
     pub(crate) fn cumulative_buckets(&self) -> impl Iterator<Item = (f64, u64)> {
         self.buckets.iter().scan(0, |total, (bound, count)| {
@@ -80,9 +88,6 @@ impl GaugeFn for Series {
 
 impl HistogramFn for Series {
     fn record(&self, value: f64) {
-        if let Some((_, count)) = self.buckets.iter().find(|(bound, _)| value <= *bound) {
-            count.fetch_add(1, Ordering::Relaxed);
-            GaugeFn::increment(self, value);
-        }
+        self.add_samples(value, 1);
     }
 }

@@ -4,13 +4,14 @@
 //! convert the tree to their own structs, and take their `Default` from [`SettingsTree::defaults`].
 //!
 //! - `table` declares every setting with its path, environment variable and default. `setting` has the types of settings.
-//! - `load` reads the configuration file and the environment into a `tree`, the effective configuration as one JSON document.
+//! - `load` reads the configuration `file` and the environment into a `tree`, the effective configuration as one JSON document.
 //! - `derived` computes the values that depend on several settings.
 //! - `warnings` and `error` report settings that are unknown, removed, without effect or invalid.
 //! - `reference` generates the reference pages.
 
 mod derived;
 mod error;
+mod file;
 pub mod keys;
 mod load;
 #[cfg(test)]

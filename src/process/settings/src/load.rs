@@ -2,16 +2,14 @@
 
 use std::path::Path;
 
-use serde_json::Value;
-
 use crate::error::SettingsError;
 use crate::setting::Entry;
 use crate::table::entries;
 use crate::tree::SettingsTree;
-use crate::{keys, warnings};
+use crate::{file, keys, warnings};
 
 /// Reads the file, if there is one, then the environment, and gives `check` the result. Returns what `check` makes of it,
-/// and warnings for the operator, such as unknown keys in the file. `variable` returns the value of a variable.
+/// and warnings for the operator, such as settings without effect. `variable` returns the value of a variable.
 ///
 /// # Errors
 /// [`SettingsError`], also the one of `check`, with the name of the file. A negative duration, and a number that its type
@@ -35,29 +33,18 @@ pub fn load<T>(
     };
     let Some(path) = file else { return finish(tree, Vec::new()) };
     let name = path.display().to_string();
-    let text = std::fs::read_to_string(path).map_err(|_| SettingsError::NoFile(name.clone()))?;
     let in_file = |cause: &dyn std::fmt::Display| SettingsError::File { file: name.clone(), cause: cause.to_string() };
-    let document = read(&text).map_err(|e| in_file(&e))?;
-    let unknown = tree.overlay(&document).map_err(|e| in_file(&e))?;
-    if let Some(key) = unknown.iter().find(|key| key.to_lowercase().starts_with(&keys::OIDC_SECTION.to_lowercase())) {
-        return Err(in_file(&format_args!("unknown key {key}{}", warnings::key_hint(key))));
-    }
-    let mut found: Vec<_> =
-        unknown.iter().map(|key| format!("unknown key {key} in {name}{}", warnings::key_hint(key))).collect();
-    found.extend(
-        model::yaml::read_strict(&text).err().map(|duplicate| format!("{name}: {duplicate}; the last value is used")),
-    );
-    finish(tree, found).map_err(|e| in_file(&e))
+    let text = text_files::read(path).map_err(|cause| SettingsError::Unreadable { file: name.clone(), cause })?;
+    let mut ignored = Vec::new();
+    let document = model::yaml::parse(&text).map_err(|e| in_file(&e))?;
+    file::apply(&mut tree, "", &document, &mut ignored).map_err(|e| in_file(&e))?;
+    finish(tree, ignored.iter().map(|key| format!("{name}: {key}")).collect()).map_err(|e| in_file(&e))
 }
 
 fn check_ranges(tree: &SettingsTree) -> Result<(), SettingsError> {
     let check = |entry: &Entry| entry.check_range(tree.json(entry.path)).filter(|_| warnings::has_effect(entry.path));
     let violations: Vec<_> = entries().filter_map(check).collect();
     if violations.is_empty() { Ok(()) } else { Err(SettingsError::Invalid(violations.join("; "))) }
-}
-
-fn read(text: &str) -> Result<Value, model::yaml::BadYaml> {
-    if text.trim().is_empty() { Ok(Value::Null) } else { model::yaml::read(text) }
 }
 
 #[cfg(test)]

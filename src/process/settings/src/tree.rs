@@ -49,45 +49,10 @@ impl SettingsTree {
         tree
     }
 
-    /// Applies a configuration file. Keys match in any case; unknown ones are returned as warnings.
-    ///
-    /// # Errors
-    /// If a value has the wrong type.
-    pub(crate) fn overlay(&mut self, document: &Value) -> Result<Vec<String>, SettingsError> {
-        let mut unknown = Vec::new();
-        if !document.is_null() {
-            self.overlay_below("", document, &mut unknown)?;
-        }
-        Ok(unknown)
-    }
-
-    fn overlay_below(&mut self, at: &str, value: &Value, unknown: &mut Vec<String>) -> Result<(), SettingsError> {
-        if value.is_null() {
-            return Ok(());
-        }
-        if let Some(entry) = entries().find(|entry| entry.path.eq_ignore_ascii_case(at)) {
-            let value = from_file(entry, value)?;
-            self.set_json(entry.path, value);
-            self.configured.insert(entry.path);
-            return Ok(());
-        }
-        let is_branch = |path: &str| {
-            let inside = |entry: &&Entry| entry.path.len() > path.len() && entry.path.is_char_boundary(path.len());
-            path.is_empty()
-                || entries().filter(inside).any(|entry| {
-                    entry.path[..path.len()].eq_ignore_ascii_case(path) && entry.path[path.len()..].starts_with('.')
-                })
-        };
-        if !is_branch(at) {
-            unknown.push(at.to_owned());
-            return Ok(());
-        }
-        let Value::Object(fields) = value else { return Err(SettingsError::kind(at, "a section", value)) };
-        for (key, value) in fields {
-            let path = if at.is_empty() { key.clone() } else { format!("{at}.{key}") };
-            self.overlay_below(&path, value, unknown)?;
-        }
-        Ok(())
+    /// Changes a setting as the file or the environment does.
+    pub(crate) fn configure(&mut self, entry: &Entry, value: Value) {
+        self.set_json(entry.path, value);
+        self.configured.insert(entry.path);
     }
 
     /// Applies the environment; `variable` returns the value of a variable.
@@ -101,9 +66,7 @@ impl SettingsTree {
                 if other.starts_with("kuma_") { (*other).to_owned() } else { format!("KUMA_{other}") }
             });
             let Some(text) = variable(&name).or_else(|| other.and_then(|other| variable(&other))) else { continue };
-            let value = from_env(entry, &name, &text)?;
-            self.set_json(entry.path, value);
-            self.configured.insert(entry.path);
+            self.configure(entry, from_env(entry, &name, &text)?);
         }
         Ok(())
     }
@@ -210,50 +173,6 @@ fn mask_credentials(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(mask_credentials),
         Value::Object(fields) => fields.values_mut().for_each(mask_credentials),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
-}
-
-fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        Value::Bool(flag) => Some(flag.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => None,
-    }
-}
-
-fn from_file(entry: &Entry, value: &Value) -> Result<Value, SettingsError> {
-    let bad = |expected: &'static str| SettingsError::kind(entry.path, expected, value);
-    match entry.holds {
-        Holds::Text(_) => scalar(value).map(Value::from).ok_or_else(|| bad("a text")),
-        Holds::Flag(_) => match value {
-            Value::Bool(_) => Ok(value.clone()),
-            Value::String(text) => text.parse::<bool>().map(Value::from).map_err(|_| bad("true or false")),
-            _ => Err(bad("true or false")),
-        },
-        Holds::Number { .. } => {
-            let whole = scalar(value).and_then(|text| text.parse::<i64>().ok());
-            whole.map(Value::from).ok_or_else(|| bad("a whole number"))
-        }
-        Holds::Time(_) => {
-            let text = match value {
-                Value::Number(nanoseconds) => format!("{nanoseconds}ns"),
-                other => scalar(other).ok_or_else(|| bad("a duration"))?,
-            };
-            text.parse::<GoDuration>().map(|d| Value::from(d.to_string())).map_err(|_| bad("a duration"))
-        }
-        Holds::List(_) => {
-            let items = value.as_array().ok_or_else(|| bad("a list"))?;
-            items.iter().map(|item| scalar(item).map(Value::from).ok_or_else(|| bad("a list of texts"))).collect()
-        }
-        Holds::Map(_) => {
-            let pairs = value.as_object().ok_or_else(|| bad("a map"))?;
-            let pairs = pairs.iter().map(|(key, value)| {
-                scalar(value).map(|text| (key.clone(), Value::from(text))).ok_or_else(|| bad("a map of texts"))
-            });
-            Ok(Value::Object(pairs.collect::<Result<_, _>>()?))
-        }
-        Holds::Structs(_) => Ok(value.clone()),
     }
 }
 

@@ -28,6 +28,7 @@ const REMOVED: Successors = Successors(&[
     ("*kds.refreshInterval metrics.mesh.minResyncTimeout metrics.mesh.maxResyncTimeout", NO_POLLING),
     ("dpServer.authn.zoneProxy*", "zone proxies use dpServer.authn.dpProxy, and zone tokens multizone.global.kds.auth.zoneToken"),
     ("multizone.zone.disableOriginLabelValidation", "a missing label kuma.io/origin is filled in"),
+    ("store.postgres.minReconnectInterval store.postgres.maxReconnectInterval", "reconnecting is not configurable"),
     ("store.cache.enabled", "this is always on"),
     ("dpServer.auth dpServer.auth.type", "use dpServer.authn.dpProxy.type"),
     ("apiServer.auth apiServer.auth.clientCertsDir", "use user tokens"),
@@ -72,11 +73,20 @@ fn unknown_among(names: &BTreeSet<String>) -> Vec<String> {
     input::unknown_variables(names, &known, REMOVED)
 }
 
-/// The successor of an unknown key, or the nearest key in its section.
+/// Whether it is a setting of Kuma 2.x.
+pub(crate) fn is_removed(path: &str) -> bool {
+    REMOVED.find(path).is_some()
+}
+
+/// The successor of an unknown key, or else its place in another section, or else the nearest key in its section.
 pub(crate) fn key_hint(path: &str) -> String {
     let (section, name) = path.split_at(path.rfind('.').map_or(0, |dot| dot + 1));
     let siblings = entries().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
-    input::hint(name, REMOVED.find(path), siblings)
+    let elsewhere = entries().map(|entry| entry.path).filter(|known| known.split('.').any(|part| part == name));
+    match elsewhere.min_by_key(|known| (!known.starts_with(section), known.len())) {
+        Some(place) if !is_removed(path) => input::did_you_mean(Some(place)),
+        _ => input::hint(name, REMOVED.find(path), siblings),
+    }
 }
 
 /// Whether a setting is read.

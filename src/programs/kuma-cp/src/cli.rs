@@ -50,6 +50,8 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: RunFlags,
     },
+    /// Check the configuration file and the environment, and start nothing.
+    Validate(ConfigFlag),
     /// Upgrade or downgrade the schema of the store.
     Migrate {
         #[command(subcommand)]

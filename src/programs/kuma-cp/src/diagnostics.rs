@@ -49,12 +49,21 @@ impl MetricsService {
         Self { registry, zone: zone.into(), api, pool: BlockingPool::new("metrics") }
     }
 
-    fn scrape(&self) -> MetricScrape {
+    /// `permissions` are those of a client that may see names. Those of calls need a further right.
+    fn scrape(&self, permissions: Option<&Permissions>) -> MetricScrape {
         let state = self.api.inspector.status.store.snapshot();
         self.registry
             .forget_deleted("mesh", |mesh| state.get(&model::Key::global(model::registry::MESH, mesh)).is_some());
         let mut scrape = self.registry.scrape();
         crate::metrics::state::add(&mut scrape, &self.api.inspector);
+        if let Some(running) = &self.api.inspector.status.running {
+            let sums = running.traffic().lock_counters().to_vec();
+            let has_names = permissions.is_some_and(|it| it.check_mesh(&AccessVerb::ViewStats, "").is_ok());
+            crate::metrics::calls::add(&mut scrape, &sums, has_names);
+        }
+        if permissions.is_none() {
+            scrape.remove_names();
+        }
         scrape
     }
 
@@ -114,7 +123,7 @@ async fn all_metrics(
     Extension(permissions): Extension<Permissions>,
 ) -> Response {
     match check_may_see_names(&permissions) {
-        Ok(()) => metrics.respond(&metrics.scrape()),
+        Ok(()) => metrics.respond(&metrics.scrape(Some(&permissions))),
         Err(denied) => (StatusCode::FORBIDDEN, format!("{denied}\n")).into_response(),
     }
 }
@@ -122,11 +131,8 @@ async fn all_metrics(
 /// Takes no token, so only the local administrator and `access.anonymous` get the names here.
 async fn public_metrics(State(metrics): State<MetricsService>, mut request: Request) -> Response {
     request.headers_mut().remove(header::AUTHORIZATION);
-    let mut scrape = metrics.scrape();
-    if api::find_permissions(&metrics.api, &request).is_none_or(|it| check_may_see_names(&it).is_err()) {
-        scrape.remove_names();
-    }
-    metrics.respond(&scrape)
+    let permissions = api::find_permissions(&metrics.api, &request).filter(|it| check_may_see_names(it).is_ok());
+    metrics.respond(&metrics.scrape(permissions.as_ref()))
 }
 
 fn components(levels: BTreeMap<String, String>) -> Response {

@@ -92,6 +92,7 @@ fn execute(cli: Cli) -> Result<()> {
     match cli.command {
         Command::Docs(command) => command.run::<Cli>()?,
         Command::Version { detailed } => println!("{}", model::version::output("kuma-cp", detailed)),
+        Command::Validate(flag) => validate(&load_and_warn(&flag)?)?,
         Command::Migrate { direction } => {
             let (Migration::Up(flag) | Migration::Down(flag)) = &direction;
             migrate(&load_and_warn(flag)?, &direction)?;
@@ -138,6 +139,15 @@ fn run_control_plane(loaded: Result<Loaded>, log_flags: &LogFlags) -> Result<()>
 
 fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().context("could not start the runtime")
+}
+
+/// Loading has checked the settings themselves.
+fn validate(Loaded { settings, .. }: &Loaded) -> Result<()> {
+    for files in [&settings.general_tls, &settings.dp_server.tls].into_iter().flatten() {
+        ::server::tls_files::ServedCertificate::load(files.clone())?;
+    }
+    println!("The settings are valid.");
+    Ok(())
 }
 
 /// Only PostgreSQL has a schema.

@@ -50,6 +50,7 @@ pub(crate) fn connect(
     let mut components = api_settings.new_components(Arc::clone(store));
     components.has_receivers = notifier.has_receivers();
     report_store(open, &mut components);
+    crate::server::certificate_status::report_files(&settings.tree, &mut components);
     report_zones(settings, context, global_status.subscribe(), &mut components);
     context.certificate_status.report_to(&mut components);
     if let Some(proxies) = proxies {
@@ -126,7 +127,7 @@ fn report_proxies(proxies: &ControlPlane, components: &mut StatusComponents) {
     components.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
     components.expiry_sources.push(Arc::new(move || serving.token_expiries()));
     let store = Arc::clone(&components.store);
-    components.expiry_sources.push(Arc::new(move || status::list_gateway_expiries(&store.snapshot())));
+    components.expiry_sources.push(Arc::new(move || status::list_named_expiries(&store.snapshot())));
     components.running = Some(Arc::new(proxies.clone()));
 }
 

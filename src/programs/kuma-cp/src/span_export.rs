@@ -118,7 +118,7 @@ fn read_tls_config() -> Result<ClientTlsConfig> {
     let Some((name, path)) = read_variable("CERTIFICATE") else {
         return Ok(ClientTlsConfig::new().with_native_roots());
     };
-    let pem = std::fs::read(&path).with_context(|| format!("{name}: could not read {path}"))?;
+    let pem = text_files::read(&path).with_context(|| format!("{name}: could not read {path}"))?;
     Ok(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem)))
 }
 

@@ -57,7 +57,7 @@ pub(crate) async fn build(
         version: json!({"kumaDp": {"version": VERSION, "gitTag": format!("v{RELEASE}")}, "envoy": envoy_version}),
         ca_cert: credentials.ca_cert().await?,
         dynamic_metadata,
-        otel_env: Some(json!({"pipeEnabled": true})),
+        otel_env: Some(telemetry::OtelEnvironment::read().build_inventory()),
         dns_port: settings.dns.proxy_port,
         readiness_port: settings.dataplane.readiness_port,
         app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,

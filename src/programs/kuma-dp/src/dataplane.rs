@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail};
 use generation::Generation;
 use health::ProbeCommands;
 use model::kinds::dataplane::Dataplane;
+use model::registry::DATAPLANE;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -35,7 +36,7 @@ pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
     let template = if runtime.resource_path == "-" {
         Generation::current().read_input().context("--dataplane-file: could not read standard input")?
     } else if !runtime.resource_path.is_empty() {
-        std::fs::read_to_string(&runtime.resource_path)
+        text_files::read(&runtime.resource_path)
             .with_context(|| format!("--dataplane-file: could not read {}", runtime.resource_path))?
     } else {
         runtime.resource.clone()
@@ -55,8 +56,9 @@ pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
 fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<DataplaneResource> {
     let text = model::mustache::render(template, variables).context("could not render the dataplane template")?;
     tracing::info!(dataplane = %text, "rendered dataplane");
-    let value: Value = serde_saphyr::from_str(&text).context("the dataplane is not valid YAML or JSON")?;
-    let unknown = model::input::unknown_fields(model::registry::DATAPLANE, &value);
+    let node = model::yaml::parse(&text).context("the dataplane is not valid YAML or JSON")?;
+    let value = node.to_json(model::input::document_schema(DATAPLANE)).context("dataplane")?;
+    let unknown = model::input::unknown_fields(DATAPLANE, &value);
     let Value::Object(mut fields) = value else {
         bail!("the dataplane is not a YAML mapping");
     };
@@ -65,8 +67,8 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
         let hint = model::input::hint(&ty, model::input::kind_successor(&ty), []);
         bail!("invalid proxy resource type {ty:?}, expected Dataplane{hint}");
     }
-    if !unknown.is_empty() {
-        bail!("dataplane: {unknown}");
+    if let Some(first) = unknown.0.first() {
+        bail!("dataplane: line {}: {unknown}", node.find_line(&first.field));
     }
     let mesh = text_field(&mut fields, "mesh")?;
     let name = text_field(&mut fields, "name")?;

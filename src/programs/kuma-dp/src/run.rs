@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use call_stats::LookupResult;
+use call_stats::{NoticeKind, ProxyNotice};
 use control_plane_client::bootstrap::Bootstrap;
 use control_plane_client::{
     AnnouncementHandler, CaRotation, CredentialSources, ProxyClient, StopNotice, StreamStatus, prepare_token,
@@ -14,7 +15,9 @@ use control_plane_client::{
 use dns_server::{DnsHandler, DnsServer, SharedRecords, Upstreams};
 use dynamic_config::{DocumentFetcher, DocumentHandler};
 use envoy_process::confinement::{Confinement, ProtectedFiles};
-use envoy_process::{AdminAddress, AdminClient, CallLog, Invocation, binary, connection_limit, heap, source_address};
+use envoy_process::{
+    AdminAddress, AdminClient, CallLog, Invocation, binary, connection_limit, health_checks, heap, source_address,
+};
 use futures::FutureExt;
 use generation::{Components, Generation, Phase};
 use health::readiness::{self, Readiness};
@@ -24,7 +27,7 @@ use machine::{RESOLV_CONF, files, socket_path};
 use model::instances::KnownInstances;
 use redirection::{RedirectRequester, RulesMonitor};
 use reload::Handover;
-use telemetry::{OwnMetrics, TelemetrySources, access_log};
+use telemetry::{LossReporter, MeshReceivers, OwnMetrics, TelemetrySources, access_log};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -290,6 +293,11 @@ impl Proxy {
             components
                 .add("heap-monitor", heap::watch(admin, bytes, move || calls.add_overload(), components.stop_token()));
         }
+        if let Some(admin) = admin.clone() {
+            let calls = self.calls.clone();
+            let report = move |notice| calls.add_notice(notice);
+            components.add("health-check-monitor", health_checks::watch(admin, report, components.stop_token()));
+        }
         let name = self.name.clone();
         let mesh = self.mesh.clone();
         let time = self.settings.dataplane.drain_time;
@@ -362,16 +370,18 @@ impl Proxy {
         if let Some(file) = &self.join.virtual_ranges {
             handlers.push(Box::new(file.clone()));
         }
-        handlers.extend(self.add_telemetry(components, admin)?);
-        let interval = settings.dataplane_runtime.dynamic_configuration_refresh_interval;
-        let fetcher = DocumentFetcher::new(&socket_path(&work_dir, "kuma-mesh-metric-config"), interval, handlers)?;
+        let receivers = MeshReceivers::new(&work_dir);
+        let losses = self.build_loss_reporter();
+        handlers.extend(self.add_telemetry(components, admin, receivers.clone(), losses.clone())?);
+        let socket = socket_path(&work_dir, "kuma-mesh-metric-config");
+        let fetcher = DocumentFetcher::new(&socket, self.xds.watch_listeners(), handlers)?;
         components.add("config-fetcher", fetcher.run(stop.clone()));
 
         let base = settings.dataplane.resilient_component_base_backoff;
         let max = settings.dataplane.resilient_component_max_backoff;
         let log_stop = stop.clone();
-        components
-            .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
+        let stream_logs = move || access_log::run(pipe.clone(), receivers.clone(), losses.clone(), log_stop.clone());
+        components.add_resilient("access-log-streamer", base, max, stream_logs);
         self.add_readiness(components, admin, readiness)
     }
 
@@ -417,16 +427,25 @@ impl Proxy {
         }
     }
 
+    fn build_loss_reporter(&self) -> LossReporter {
+        let calls = self.calls.clone();
+        LossReporter::new(move |what, why| calls.add_notice(ProxyNotice::new(NoticeKind::TelemetryLoss, what, why)))
+    }
+
     fn add_telemetry(
         &self,
         components: &mut Components,
         admin: Option<&AdminAddress>,
+        receivers: MeshReceivers,
+        losses: LossReporter,
     ) -> Result<Vec<Box<dyn DocumentHandler>>> {
         let sources = TelemetrySources {
             envoy: admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?,
             address: &self.bootstrap.dataplane_address,
             is_redirected: self.is_redirected,
             own: self.own_metrics.clone(),
+            losses,
+            receivers,
         };
         let stem = format!("kuma-mh-{}-{}", self.name, self.mesh);
         sources.start(components, socket_path(&self.work_dir.display().to_string(), &stem).into())

@@ -229,7 +229,8 @@ impl Client {
         if let Some(revision) = expected {
             head = head.header("If-Match", format!("\"{revision}\""));
         }
-        if body.is_some() {
+        if let Some(body) = &body {
+            check_size(body.len(), api_types::RESOURCE_BYTES_MAX, "apply fewer resources at a time")?;
             head = head.header("Content-Type", "application/json");
         }
         let response = self.request(head, path, body.map(Bytes::from), self.timeout).await?;
@@ -254,6 +255,7 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
     pub(crate) async fn upload(&self, path: &str, body: Vec<u8>) -> Result<Json> {
+        check_size(body.len(), api_types::BACKUP_BYTES_MAX, "stop the control plane, and use `kuma-cp restore`")?;
         let head = http::Request::builder().method(Method::POST).header("Accept", "application/json");
         let head = head.header("Content-Type", "application/octet-stream");
         let response = self.request(head, path, Some(body.into()), UPLOAD_TIMEOUT).await?;
@@ -297,6 +299,12 @@ impl Answer {
             _ => UnexpectedResponse { status: self.status, body: self.body.clone() }.into(),
         }
     }
+}
+
+/// The control plane would close the connection, and its answer would be lost.
+fn check_size(len: usize, max: usize, remedy: &str) -> Result<()> {
+    anyhow::ensure!(len <= max, "nothing was sent, because a request can have at most {} MiB: {remedy}", max >> 20);
+    Ok(())
 }
 
 /// The error of a request that may have arrived.
@@ -343,7 +351,7 @@ fn headers(server: &ApiServer) -> Result<HeaderMap> {
 }
 
 fn tls(server: &ApiServer) -> Result<rustls::ClientConfig> {
-    let read = |path: &str| std::fs::read_to_string(path).with_context(|| format!("could not read {path}"));
+    let read = |path: &str| text_files::read(path).with_context(|| format!("could not read {path}"));
     let client = if server.client_cert_file.is_empty() || server.client_key_file.is_empty() {
         None
     } else {

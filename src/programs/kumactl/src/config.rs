@@ -5,12 +5,13 @@ mod login;
 
 use anyhow::{Result, bail};
 use reqwest::Url;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use file::ConfigFile;
 pub(crate) use login::{Login, LoginLock, OIDC_AUTH_TYPE};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Config {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -22,7 +23,7 @@ pub(crate) struct Config {
 }
 
 /// How to use a control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Context {
     pub(crate) name: String,
@@ -32,7 +33,7 @@ pub(crate) struct Context {
     pub(crate) defaults: Option<serde_json::Value>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ControlPlane {
     pub(crate) name: String,
@@ -40,7 +41,7 @@ pub(crate) struct ControlPlane {
 }
 
 /// The address of a control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Coordinates {
     #[serde(alias = "api_server")]
@@ -48,7 +49,7 @@ pub(crate) struct Coordinates {
 }
 
 /// Its API server, and the credentials for it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ApiServer {
     pub(crate) url: String,
@@ -91,7 +92,7 @@ fn is_remote(url: &str) -> bool {
 }
 
 /// A header that is added to every request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Header {
     pub(crate) key: String,
     pub(crate) value: String,

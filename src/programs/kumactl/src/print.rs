@@ -1,10 +1,9 @@
 //! `print!`, `println!` and `eprintln!` for texts that others wrote. Proxies and zones name their versions and say what
-//! went wrong, and an administrator reads it. On a terminal, control characters in such a text could change what it
-//! shows, or more. So they are shown as `\u{1b}`. Files and programs get the texts as they are.
+//! went wrong, and an administrator reads it. On a terminal or in the log of a pipeline, control characters in such a text
+//! could change what it shows. So they are printed as `\u001b`, which keeps JSON valid.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
-use std::io::IsTerminal;
 
 macro_rules! print {
     ($($text:tt)*) => { $crate::print::to_stdout(&format!($($text)*)) };
@@ -24,12 +23,12 @@ macro_rules! row {
 }
 
 pub(crate) fn to_stdout(text: &str) {
-    std::print!("{}", if std::io::stdout().is_terminal() { visible(text) } else { text.into() });
+    std::print!("{}", visible(text));
 }
 
 /// Prints a line.
 pub(crate) fn to_stderr(text: &str) {
-    std::eprintln!("{}", if std::io::stderr().is_terminal() { visible(text) } else { text.into() });
+    std::eprintln!("{}", visible(text));
 }
 
 /// The text with control characters made visible, except for line breaks and tabs.
@@ -42,7 +41,7 @@ fn visible(text: &str) -> Cow<'_, str> {
     for c in text.chars() {
         if is_harmful(c) {
             // Writing to a string cannot fail.
-            let _ = write!(out, "{}", c.escape_unicode());
+            let _ = write!(out, "\\u{:04x}", u32::from(c));
         } else {
             out.push(c);
         }
@@ -57,6 +56,6 @@ mod tests {
     #[test]
     fn control_characters_are_shown_and_not_obeyed() {
         assert_eq!(visible("NAME\tä\n"), "NAME\tä\n");
-        assert_eq!(visible("1.0\u{1b}]0;x\u{7}\u{9b}2J\r"), r"1.0\u{1b}]0;x\u{7}\u{9b}2J\u{d}");
+        assert_eq!(visible("1.0\u{1b}]0;x\u{7}\u{9b}2J\r"), r"1.0\u001b]0;x\u0007\u009b2J\u000d");
     }
 }

@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_wrong_clock_is_reported_with_its_direction() {
-        let ca_pem = pem::encode(&pem::Pem::new("CERTIFICATE", "ca"));
+        let ca_pem = pem_blocks::encode("CERTIFICATE", b"ca");
         let now = Timestamp::UNIX_EPOCH;
         let grant = JoinGrant::ZoneEgress { mesh: "default".to_owned() };
         let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::from_pem(&ca_pem), now);

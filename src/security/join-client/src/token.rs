@@ -7,7 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::token::{JoinGrant, short_hash};
 use jiff::Timestamp;
-use pem::{EncodeConfig, LineEnding, Pem};
+use pem_blocks::{CERTIFICATE, read_certificates};
+use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 
 use crate::error::JoinError;
@@ -64,7 +65,7 @@ pub struct JoinToken {
 impl JoinToken {
     /// A token with a new secret.
     pub fn generate(addresses: Vec<String>, grant: JoinGrant, anchors: &TrustAnchors, expires: Timestamp) -> Self {
-        let pins = anchors.0.iter().map(|anchor| short_hash(anchor.contents())).collect();
+        let pins = anchors.0.iter().map(short_hash).collect();
         Self {
             addresses,
             grant,
@@ -83,7 +84,7 @@ impl JoinToken {
 
     /// The pinned certificates of a PEM text; `None` if it has none.
     pub fn pinned(&self, pem: &str) -> Option<String> {
-        TrustAnchors(certificates(pem)).select_pinned(&self.pins).map(|pinned| pinned.to_pem())
+        TrustAnchors(read_certificates(pem).unwrap_or_default()).select_pinned(&self.pins).map(|pinned| pinned.to_pem())
     }
 }
 
@@ -111,15 +112,16 @@ fn checksum(fields: &str) -> String {
 
 /// The certificates that members trust: the roots among those of a server, or else the last of its chain.
 #[derive(Clone, Debug)]
-pub struct TrustAnchors(Vec<Pem>);
+pub struct TrustAnchors(Vec<CertificateDer<'static>>);
 
 impl TrustAnchors {
     /// Selects them from the certificate file of a server.
     pub fn from_pem(pem: &str) -> Self {
-        let (roots, mut others): (Vec<_>, Vec<_>) = certificates(pem).into_iter().partition(is_root);
+        let (roots, mut others): (Vec<_>, Vec<_>) =
+            read_certificates(pem).unwrap_or_default().into_iter().partition(is_root);
         let mut anchors = if roots.is_empty() { others.pop().into_iter().collect() } else { roots };
         // Replicas list them in different orders.
-        anchors.sort_by(|a, b| a.contents().cmp(b.contents()));
+        anchors.sort_by(|a, b| a[..].cmp(b));
         anchors.dedup();
         Self(anchors)
     }
@@ -131,26 +133,18 @@ impl TrustAnchors {
 
     /// Those that are among the [`JoinToken::pins`]; `None` if none is.
     pub fn select_pinned(&self, pins: &[String]) -> Option<Self> {
-        let pinned: Vec<_> = self.0.iter().filter(|it| pins.contains(&short_hash(it.contents()))).cloned().collect();
+        let pinned: Vec<_> = self.0.iter().filter(|it| pins.contains(&short_hash(it))).cloned().collect();
         (!pinned.is_empty()).then_some(Self(pinned))
     }
 
     /// The content of a CA file.
     pub fn to_pem(&self) -> String {
-        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        self.0.iter().map(|anchor| pem::encode_config(anchor, config)).collect()
+        self.0.iter().map(|anchor| pem_blocks::encode(CERTIFICATE, anchor)).collect()
     }
 }
 
-/// Only the content of each block is kept, because a pin does not cover its headers.
-fn certificates(pem: &str) -> Vec<Pem> {
-    const TAG: &str = "CERTIFICATE";
-    let blocks = pem::parse_many(pem).unwrap_or_default().into_iter();
-    blocks.filter(|block| block.tag() == TAG).map(|block| Pem::new(TAG, block.into_contents())).collect()
-}
-
-fn is_root(certificate: &Pem) -> bool {
-    let parsed = x509_parser::parse_x509_certificate(certificate.contents());
+fn is_root(certificate: &CertificateDer<'_>) -> bool {
+    let parsed = x509_parser::parse_x509_certificate(certificate);
     parsed.is_ok_and(|(_, parsed)| parsed.verify_signature(None).is_ok())
 }
 

@@ -154,11 +154,11 @@ impl JoinService {
         self.build_credential(&member, proof.token, ask_within_s, replica_hosts)
     }
 
-    /// Ends a membership. The secret is enough, so a member with an expired token can leave too.
+    /// Ends a membership. The secret is enough, so a member with an expired token can leave too. Returns whether a machine has left.
     ///
     /// # Errors
     /// If the secret is not that of the member, or the store is unavailable.
-    pub async fn leave(&self, proof: MemberProof) -> Result<(), JoinRefusal> {
+    pub async fn leave(&self, proof: MemberProof) -> Result<bool, JoinRefusal> {
         let left = self.commit(|state| match authenticate(state, &proof) {
             Ok(member) => {
                 let record = JoinedMember::key(member.grant.mesh(), &member.name);
@@ -173,10 +173,9 @@ impl JoinService {
             },
             Err(other) => Err(other),
         });
-        if let Some(member) = left.await? {
-            tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "left");
-        }
-        Ok(())
+        let Some(member) = left.await? else { return Ok(false) };
+        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "left");
+        Ok(member.grant.zone().is_none())
     }
 
     /// Decides with all acknowledged writes, and commits the transaction. Decides again after a conflict.

@@ -322,7 +322,8 @@ fn add_to_list(state: &State, site: &Site, ring: &KeyRing, ids: &[&str]) -> Resu
     if let Some(why) = stored.and_then(|stored| explain_foreign_origin(stored, site)) {
         return Err(RevokeError::ForeignList(why));
     }
-    let mut list = stored.and_then(|stored| secret_data(stored)).unwrap_or_default().trim_ascii_end().to_vec();
+    let data = stored.and_then(|stored| secret_data(stored)).unwrap_or_default();
+    let mut list = text_files::decode_lossy(&data).trim_end().as_bytes().to_vec();
     list.extend((!list.is_empty()).then_some(b',').into_iter().chain(ids.join(",").into_bytes()));
     let spec = Spec::from_typed(Secret::new(list)).map_err(|error| RevokeError::Internal(error.into()))?;
     let given = stored.map_or_else(Labels::new, |stored| stored.meta.labels.clone());

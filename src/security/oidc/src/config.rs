@@ -135,7 +135,7 @@ fn build_issuer(
     };
     let trust = match ca_file {
         "" => Trust::System,
-        path => Trust::Pem(std::fs::read_to_string(path).map_err(|error| bad_ca(&error))?),
+        path => Trust::Pem(text_files::read(path).map_err(|error| bad_ca(&error))?),
     };
     let provider = ProviderClient::new(url, &trust).map_err(|error| bad_ca(&error))?;
     Ok(Issuer { audience, rules, cache: KeyCache::new(provider) })

@@ -27,6 +27,8 @@ pub struct OidcAuthorization {
 pub struct OidcDeviceAuthorization {
     pub device_code: String,
     pub user_code: String,
+    // Google has its own name for it.
+    #[serde(alias = "verification_url")]
     pub verification_uri: String,
     /// The same page with the user code filled in.
     pub verification_uri_complete: Option<String>,

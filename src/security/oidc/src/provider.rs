@@ -14,6 +14,10 @@ use crate::error::ProviderError;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// A Kubernetes API server has its keys only in the second type.
+const ACCEPTED_TYPES: &str = "application/json, application/jwk-set+json";
+/// With this code, Entra ID refuses a secret for the tokens of a device, which it takes for a public client.
+const SECRET_NOT_WANTED: &str = "AADSTS700025";
 
 /// What to do if [`is_issuer_url`] refuses a URL.
 pub(crate) const ISSUER_URL_REMEDY: &str =
@@ -118,6 +122,31 @@ impl ProviderClient {
         metadata: &ProviderMetadata,
         fields: &[(&str, &str)],
     ) -> Result<Result<Vec<u8>, Refusal>, ProviderError> {
+        let (mut status, mut body) = send(url, self.build_form(url, client, metadata, fields)?).await?;
+        let description = decode::<Refusal>(url, &body).ok().and_then(|refusal| refusal.error_description);
+        if client.secret.is_some() && description.is_some_and(|text| text.starts_with(SECRET_NOT_WANTED)) {
+            let public = Registration { id: client.id.clone(), secret: None, scopes: client.scopes.clone() };
+            (status, body) = send(url, self.build_form(url, &public, metadata, fields)?).await?;
+        }
+        if status.is_success() {
+            return Ok(Ok(body));
+        }
+        let refusal = decode::<Refusal>(url, &body);
+        let code = refusal.as_ref().map_or("", |refusal| &refusal.error);
+        if code == "invalid_client" || status == StatusCode::UNAUTHORIZED && code != "invalid_grant" {
+            let cause = format!("it refuses the client {:?}; check clientId and clientSecret", client.id);
+            return Err(ProviderError::misconfigured(url, cause));
+        }
+        refusal.map(Err)
+    }
+
+    fn build_form(
+        &self,
+        url: &str,
+        client: &Registration,
+        metadata: &ProviderMetadata,
+        fields: &[(&str, &str)],
+    ) -> Result<RequestBuilder, ProviderError> {
         let mut request =
             self.http.post(self.parse_endpoint(url)?).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let mut fields = [fields, &[("client_id", &client.id)]].concat();
@@ -131,17 +160,7 @@ impl ProviderClient {
             }
         }
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        let (status, body) = send(url, request.body(form)).await?;
-        if status.is_success() {
-            return Ok(Ok(body));
-        }
-        let refusal = decode::<Refusal>(url, &body);
-        let code = refusal.as_ref().map_or("", |refusal| &refusal.error);
-        if code == "invalid_client" || status == StatusCode::UNAUTHORIZED && code != "invalid_grant" {
-            let cause = format!("it refuses the client {:?}; check clientId and clientSecret", client.id);
-            return Err(ProviderError::misconfigured(url, cause));
-        }
-        refusal.map(Err)
+        Ok(request.body(form))
     }
 }
 
@@ -167,7 +186,7 @@ async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
         ),
         cause => ProviderError::misconfigured(url, cause),
     };
-    let mut response = request.header(ACCEPT, "application/json").send().await.map_err(explain)?;
+    let mut response = request.header(ACCEPT, ACCEPTED_TYPES).send().await.map_err(explain)?;
     let status = response.status();
     let mut body = Vec::new();
     if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {

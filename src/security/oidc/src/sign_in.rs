@@ -19,6 +19,9 @@ use crate::provider::{ProviderMetadata, Refusal, Registration, decode};
 /// Clients renew a token so many seconds before it expires, but not in the first half of its lifetime.
 const RENEWAL_MARGIN_SECONDS: u32 = 30;
 const PROBE_PAUSE: Duration = Duration::from_secs(30);
+const DEVICE_GRANT: (&str, &str) = ("grant_type", "urn:ietf:params:oauth:grant-type:device_code");
+/// Separates the verifier of PKCE from the device code of the provider.
+const VERIFIER_END: &str = ":pkce:";
 
 #[derive(Clone, Copy)]
 enum Endpoint {
@@ -69,15 +72,25 @@ impl SignIn {
             ("state", &state),
             ("nonce", &nonce),
             ("code_challenge_method", "S256"),
-            ("code_challenge", &BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, code_verifier.as_bytes()))),
+            ("code_challenge", &derive_challenge(&code_verifier)),
         ]);
         Ok(OidcAuthorization { url: url.into(), state, nonce, code_verifier })
     }
 
-    /// Starts the device flow.
+    /// Starts the device flow. It uses PKCE only if the provider refuses to do without, because RFC 8628 has none.
     pub async fn authorize_device(&self) -> Result<OidcDeviceAuthorization, SignInError> {
-        let body = self.post(Endpoint::Device, &[("scope", &self.client.scopes)]).await??;
-        Ok(decode(self.issuer.url(), &body)?)
+        let scope = ("scope", &*self.client.scopes);
+        match self.post(Endpoint::Device, &[scope]).await? {
+            Err(refusal) if refusal.error == "invalid_request" => {}
+            answer => return Ok(decode(self.issuer.url(), &answer?)?),
+        }
+        let verifier = generate_secret();
+        let fields = [scope, ("code_challenge_method", "S256"), ("code_challenge", &derive_challenge(&verifier))];
+        let started: OidcDeviceAuthorization =
+            decode(self.issuer.url(), &self.post(Endpoint::Device, &fields).await??)?;
+        // Any replica may get the next request, so the client keeps the verifier.
+        let device_code = format!("{verifier}{VERIFIER_END}{}", started.device_code);
+        Ok(OidcDeviceAuthorization { device_code, ..started })
     }
 
     /// Requests tokens, and validates the ID token.
@@ -93,9 +106,10 @@ impl SignIn {
                 ("redirect_uri", redirect_uri),
                 ("code_verifier", code_verifier),
             ],
-            OidcGrant::DeviceCode { device_code } => {
-                &[("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code)]
-            }
+            OidcGrant::DeviceCode { device_code } => match device_code.split_once(VERIFIER_END) {
+                Some((verifier, code)) => &[DEVICE_GRANT, ("device_code", code), ("code_verifier", verifier)],
+                None => &[DEVICE_GRANT, ("device_code", device_code)],
+            },
             OidcGrant::RefreshToken { refresh_token } => {
                 &[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]
             }
@@ -196,6 +210,10 @@ impl SignIn {
         let metadata = &self.discover().await?.metadata;
         self.issuer.cache.provider.post(self.locate(endpoint, metadata)?, &self.client, metadata, fields).await
     }
+}
+
+fn derive_challenge(verifier: &str) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()))
 }
 
 fn generate_secret() -> String {

@@ -4,17 +4,20 @@ use std::collections::BTreeSet;
 
 use api_types::AccessGrant;
 use identity::User;
-use model::kinds::access_role::{AccessSubject, AccessSubjectType, AccessVerb, BUILT_IN_ROLES};
+use model::kinds::access_role::{AccessRule, AccessSubject, AccessSubjectType, AccessVerb, BUILT_IN_ROLES};
 use model::kinds::references::is_generated_key;
 use model::labels::Site;
-use model::registry::{ACCESS_ROLE, KINDS};
+use model::registry::{ACCESS_ROLE, KINDS, MESH};
 use model::{Key, Resource, Scope};
 use store::State;
 
 use crate::filters::{MeshFilter, ReadFilter};
 use crate::right::{Right, is_ordinary};
-use crate::roles::{ADMIN_ROLE, list_bindings, list_grants};
+use crate::roles::{ADMIN_ROLE, build_rule, list_bindings, list_grants};
 use crate::static_access::StaticAccess;
+
+/// The source of the rules that [`Permissions::for_preview`] adds.
+const PREVIEW_SOURCE: &str = "preview";
 
 /// A user lacks a right. The text names it, and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -76,6 +79,35 @@ impl Permissions {
     pub fn into_zone(mut self, zone: &str) -> Self {
         self.grants.retain_mut(|grant| ["", zone].contains(&std::mem::take(&mut grant.rule.zone).as_str()));
         self
+    }
+
+    /// The permissions for a preview. Somebody who may read all of a mesh, and write nothing in it, is treated as its writer.
+    /// Secrets, roles and tokens still need their own rights.
+    #[must_use]
+    pub fn for_preview(&self, state: &State) -> Self {
+        let is_reader = |mesh: &&str| {
+            let writes = if mesh.is_empty() {
+                self.check_any_verb(&AccessVerb::WRITES).is_ok()
+            } else {
+                self.may_write_in(mesh)
+            };
+            !writes && !self.user.is_anonymous() && self.check_mesh(&AccessVerb::Read, mesh).is_ok()
+        };
+        let stored = state.list_kind(MESH).map(|mesh| &*mesh.key.name);
+        let meshes = BTreeSet::from_iter(stored.chain(self.grants.iter().map(|it| &*it.rule.mesh)))
+            .into_iter()
+            .filter(is_reader);
+        let assumed = meshes.map(|mesh| AccessGrant {
+            source: PREVIEW_SOURCE.to_owned(),
+            role: String::new(),
+            rule: AccessRule { mesh: mesh.to_owned(), ..build_rule(&AccessVerb::WRITES, &[]) },
+        });
+        Self { grants: self.grants.iter().cloned().chain(assumed).collect(), ..self.clone() }
+    }
+
+    /// Whether only [`Self::for_preview`] lets the user write this resource.
+    pub fn is_write_assumed(&self, key: &Key) -> bool {
+        self.find_grant(&Right::on_key(AccessVerb::Update, key)).is_some_and(|grant| grant.source == PREVIEW_SOURCE)
     }
 
     /// The rules of the user.

@@ -8,6 +8,7 @@
   import type { Fields } from "../manifest/field-path";
   import { schemaForPlatform, type FieldSchema } from "../manifest/field-schema";
   import { nameOf, yamlForPlatform, type ResourceName } from "../manifest/forms";
+  import { incomingChanges } from "../manifest/merge";
   import { parseManifest, rangeOf } from "../manifest/yaml-text";
   import PreviewAndSave from "../preview/PreviewAndSave.svelte";
   import { links } from "../routing/links";
@@ -53,7 +54,13 @@
   let previewed = $state.raw<{ text: string; base?: string }>();
 
   $effect(() => {
-    if (stored && stored !== draft.base && !draft.edited) draft.reset(newest);
+    if (!stored || stored === draft.base) return;
+    // A draft outlives its rollout, which may be reverted. It ends when the stored version has all its edits.
+    const [base, theirs] = [yamlForPlatform(draft.base ?? "", current), newest.text].map(
+      (it) => parseManifest(it).fields,
+    );
+    const isStored = !previewed && parsed.fields && !incomingChanges(base, theirs, parsed.fields).length;
+    if (!draft.edited || isStored) draft.reset(newest);
   });
   $effect(() => {
     // On Kubernetes, the preview stays to see the user's own kubectl arrive.
@@ -142,7 +149,6 @@
       <PreviewAndSave
         write={{ verb: "apply", ...named, document: previewed.text, create, base: create ? undefined : previewed.base }}
         {onsaved}
-        onstaged={() => draft.markSaved()}
         {onconflict}
       />
     </Card>

@@ -2,9 +2,9 @@
 <script lang="ts">
   import { tick } from "svelte";
   import Icon from "../components/Icon.svelte";
-  import { formatPath, isFields, valueAt, type FieldError, type Path } from "../manifest/field-path";
+  import { fieldsOf, formatPath, isFields, valueAt, type FieldError, type Path } from "../manifest/field-path";
   import { initialValue, schemaAt, type FieldSchema } from "../manifest/field-schema";
-  import { renameField, setField } from "../manifest/yaml-text";
+  import { renameField, setField, sortAsWritten } from "../manifest/yaml-text";
   import Prose from "../text/Prose.svelte";
   import FormField from "./FormField.svelte";
   import ValueInput from "./ValueInput.svelte";
@@ -29,7 +29,11 @@
   const key = $derived(path.at(-1));
   const isList = $derived(Array.isArray(value) || (value === null && schema.type === "array"));
   const isGroup = $derived(isList || isFields(value) || (value === null && schema.type === "object"));
-  const keys: Path = $derived(Array.isArray(value) ? [...value.keys()] : isFields(value) ? Object.keys(value) : []);
+  const names = $derived(Object.keys(fieldsOf(value)));
+  // An entry of a map must stay in its place while its name is typed.
+  const keys: Path = $derived(
+    Array.isArray(value) ? [...value.keys()] : schema.additionalProperties ? sortAsWritten(text, path, names) : names,
+  );
   const missing = $derived(
     isList ? [] : Object.entries(schema.properties ?? {}).filter(([name]) => !keys.includes(name)),
   );

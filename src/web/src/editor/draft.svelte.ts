@@ -1,10 +1,8 @@
 // An unsaved edit. It is kept in the session storage of the tab, because a manifest can contain a private key.
 
 import { guardLeaving } from "../routing/route.svelte";
-import { stored } from "../session/storage";
+import { drafts } from "../session/drafts";
 
-/** A JSON object with all drafts by name. Signing out deletes it. */
-const drafts = stored("sessionStorage", "drafts");
 const readDrafts = (): Record<string, Version & { original: string }> => JSON.parse(drafts.get() || "{}");
 
 interface Version {

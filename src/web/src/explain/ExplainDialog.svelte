@@ -95,7 +95,7 @@
         {#if explanation}
           <RequestSteps {explanation}>
             {#each refusing(explanation).filter(({ kri }) => kri.startsWith("kri_")) as to}
-              <Remedy from={explanation.from} {to} onpropose={(write) => (proposal = write)} />
+              <Remedy from={explanation.from} {to} {request} onpropose={(write) => (proposal = write)} />
             {/each}
           </RequestSteps>
           <p>

@@ -13,9 +13,11 @@
   interface Props {
     from: Schema<"ExplainedProxy">;
     to: Schema<"ExplainedService">;
+    /** Both are empty for all requests. */
+    request: { method: string; path: string };
     onpropose: (write: Write) => void;
   }
-  let { from, to, onpropose }: Props = $props();
+  let { from, to, request, onpropose }: Props = $props();
   const id = $derived(from.spiffeId ?? "");
   const port = $derived(to.kri);
 
@@ -39,7 +41,7 @@
               <p>
                 You can allow <code>{id}</code> on <code>{port}</code>. You see the effect before anything is saved.
               </p>
-              <button class="primary" onclick={() => onpropose(permission(caller, to.name, missing))}>
+              <button class="primary" onclick={() => onpropose(permission(caller, to.name, missing, request))}>
                 Preview the permission
               </button>
             {:else}

@@ -1,10 +1,20 @@
 // Reads and edits a manifest as YAML text. Edits keep comments and unknown fields; integers are `bigint` and stay exact.
 
-import { isCollection, isMap, isNode, isScalar, parseDocument, stringify, visit, type Document } from "yaml";
+import {
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  parseAllDocuments,
+  parseDocument,
+  stringify,
+  visit,
+  type Document,
+} from "yaml";
 import { isFields, type Fields, type Path } from "./field-path";
 
 /** kubectl reads YAML 1.1, so `compat` quotes strings such as "no" and "on". */
-const READ = { intAsBigInt: true, stringKeys: true, prettyErrors: false, compat: "yaml-1.1" } as const;
+const READ = { intAsBigInt: true, stringKeys: true, merge: true, prettyErrors: false, compat: "yaml-1.1" } as const;
 const WRITE = { lineWidth: 0, flowCollectionPadding: false, aliasDuplicateObjects: false } as const;
 const FIRST_FIELDS = [
   "apiVersion",
@@ -26,12 +36,19 @@ export interface TextError {
 }
 
 export function parseManifest(text: string): { fields?: Fields; errors: TextError[] } {
-  const document = parseDocument(text, READ);
-  const errors = document.errors.map(({ code, message, pos: [from, to] }) => ({
-    from,
-    to,
-    message: code === "MULTIPLE_DOCS" ? "The editor takes one resource. Remove the others." : message,
-  }));
+  const [document, other] = readDocuments(text);
+  const errors = document.errors.map(({ message, pos: [from, to] }) => ({ from, to, message }));
+  const [start = 0] = other?.range ?? [];
+  if (other) errors.push({ from: start, to: start, message: "The editor takes one resource. Remove the others." });
+  visit(document, {
+    Scalar(_, { source = "", value, range, type }) {
+      // Readers disagree about 0443, and 1.10 would become 1.1.
+      const isNumber = type === "PLAIN" && (typeof value === "bigint" || typeof value === "number");
+      if (!range || !isNumber || source === String(value)) return;
+      const message = `${source} is ambiguous. Write ${String(value)} for a number, or "${source}" for a text.`;
+      errors.push({ from: range[0], to: range[1], message });
+    },
+  });
   if (errors.length) return { errors };
   try {
     const fields: unknown = document.toJS();
@@ -88,7 +105,7 @@ export function renameField(text: string, path: Path, name: string): string {
 
 /** Where the name of a field is, or the first line of an item. */
 export function rangeOf(text: string, path: Path): { from: number; to: number } {
-  const document = parseDocument(text, READ);
+  const [document] = readDocuments(text);
   const node = keyAt(document, path) ?? document.getIn(path, true);
   const [from, to] = (isNode(node) && node.range) || [0, 0];
   return { from, to: Math.min(to, `${text}\n`.indexOf("\n", from)) };
@@ -97,6 +114,21 @@ export function rangeOf(text: string, path: Path): { from: number; to: number } 
 /** Writes the text again, so that YAML 1.1 and 1.2 read the same values. */
 export const normalize = (text: string): string => edit(text, () => {});
 
+/** The names in a map as the text has them. An object would put those first that are numbers. */
+export function sortAsWritten(text: string, path: Path, names: string[]): string[] {
+  const [document] = readDocuments(text);
+  const position = (name: string) => keyAt(document, [...path, name])?.range?.[0] ?? text.length;
+  return names.toSorted((a, b) => position(a) - position(b));
+}
+
+/** The documents that are not empty, or else one that is. */
+function readDocuments(text: string): [Document, ...Document[]] {
+  const isEmpty = ({ contents, errors }: Document) =>
+    !errors.length && (!contents || (isScalar(contents) && !contents.source));
+  const [first = parseDocument("", READ), ...others] = parseAllDocuments(text, READ).filter((it) => !isEmpty(it));
+  return [first, ...others];
+}
+
 function keyAt(document: Document, path: Path) {
   const parent = document.getIn(path.slice(0, -1), true);
   const keys = isMap(parent) ? parent.items.map(({ key }) => key) : [];
@@ -104,9 +136,13 @@ function keyAt(document: Document, path: Path) {
 }
 
 function edit(text: string, change: (document: Document) => void): string {
-  const document: Document = parseDocument(text, READ);
-  // A change of one field must not change others through an alias.
+  const [document] = readDocuments(text);
+  // A change of one field must not change others through an alias, or hide those of a merge.
   visit(document, { Alias: (_, alias) => document.createNode(alias.toJS(document), WRITE) });
+  const isMerge = ({ key }: { key: unknown }) => isScalar(key) && key.type === "PLAIN" && key.source === "<<";
+  visit(document, {
+    Map: (_, map) => (map.items.some(isMerge) ? document.createNode(map.toJS(document), WRITE) : undefined),
+  });
   change(document);
   return document.toString(WRITE);
 }

@@ -29,8 +29,6 @@
     saveLabel?: string;
     /** By default, it goes to the page of the change. */
     onsaved?: (revision: number) => void;
-    /** Called before it goes to the new rollout. */
-    onstaged?: () => void;
     oncancel?: () => void;
     onconflict?: () => void;
   }
@@ -38,7 +36,6 @@
     write,
     saveLabel,
     onsaved = (revision) => navigate(links.change(revision)),
-    onstaged,
     oncancel,
     onconflict,
   }: Props = $props();
@@ -90,7 +87,6 @@
       if (revised) [previewed, confirmed] = [{ ...shown, report }, false];
       else if (inStages) {
         const rollout = await stageWrite(shown);
-        onstaged?.();
         navigate(links.changes({ rollout }));
       } else done(await saveWrite(shown));
     } catch (thrown) {

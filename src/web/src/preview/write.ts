@@ -18,6 +18,8 @@ export interface Write extends ResourceName {
   create?: boolean;
   /** The stored manifest must be this one. */
   base?: string;
+  /** It reaches all proxies at once, even if the mesh stages its changes. */
+  skipStages?: boolean;
   /** The resources that a Mesh is restored with, in place of its default policies. */
   contents?: unknown[] | null;
 }
@@ -32,6 +34,7 @@ export interface PreviewedWrite {
   request: string;
   /** Whether other resources are written with this one. */
   hasContents: boolean;
+  skipStages: boolean;
   current: Schema<"ManifestReport">;
   /** Absent if `current.readOnly` is set. */
   report?: Schema<"PreviewReport">;
@@ -83,6 +86,7 @@ export async function previewWrite(write: Write): Promise<PreviewedWrite> {
     yaml,
     request,
     hasContents: Boolean(write.contents),
+    skipStages: Boolean(write.skipStages),
     current,
     report: current.readOnly ? undefined : await requestPreview(request),
   };
@@ -97,11 +101,12 @@ export async function saveWrite(write: PreviewedWrite): Promise<number> {
     const request = { method: "POST", headers: JSON_BODY, body: write.request, signal };
     return Number((await send("/apply?skipStages=true", request)).headers.get("kuma-revision"));
   }
-  const query = report?.resources[0]?.contents ? "?cascade=true" : "";
+  const flags = { cascade: Boolean(report?.resources[0]?.contents), skipStages: write.skipStages };
+  const query = Object.entries(flags).flatMap(([name, isSet]) => (isSet ? [`${name}=true`] : []));
   const request = verb === "apply" ? { method: "PUT", body, signal } : { method: "DELETE", signal };
   for (let attempt = 1, { stored } = current; ; attempt++) {
     try {
-      const response = await send(resourcePath(resource) + query, {
+      const response = await send([resourcePath(resource), query.join("&")].filter(Boolean).join("?"), {
         ...request,
         headers: { ...JSON_BODY, "if-match": `"${stored?.revision ?? 0}"` },
       });

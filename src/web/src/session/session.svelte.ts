@@ -8,6 +8,7 @@ import { query, type Query } from "../api/query.svelte";
 import { mayLeave, route } from "../routing/route.svelte";
 import { config } from "./config";
 import { credentials, storeToken } from "./credentials.svelte";
+import { claimDrafts, drafts } from "./drafts";
 import { sso } from "./sso.svelte";
 import { stored } from "./storage";
 
@@ -66,6 +67,7 @@ class Session {
 
   #load = async (signal: AbortSignal) => {
     const access = await data(api.GET("/_access", { signal }));
+    if (access.authentication !== "anonymous") claimDrafts(access.name);
     this.#mayRead = access.read.length > 0;
     return loadCatalog(access, signal);
   };
@@ -90,10 +92,12 @@ class Session {
     return this.access[verb].includes(kind);
   }
 
-  /** Keeps the current page and its state. Throws `ApiError` if the token is not valid. */
+  /** Keeps the current page and its state, unless the user is another. Throws `ApiError` if the token is not valid. */
   async signIn(token: string) {
-    await data(api.GET("/_access", { headers: { authorization: `Bearer ${token}` } }));
+    const { name } = await data(api.GET("/_access", { headers: { authorization: `Bearer ${token}` } }));
     storeToken(token);
+    // An open editor still has the draft of the previous user.
+    if (claimDrafts(name)) return location.reload();
     sso.error = undefined;
     credentials.rejected = false;
     this.signingIn = false;
@@ -106,7 +110,8 @@ class Session {
     if (!mayLeave()) return;
     const refreshToken = credentials.refreshToken.get();
     storeToken("");
-    stored("sessionStorage", "drafts").set("");
+    drafts.set("");
+    claimDrafts("");
     // Not every provider can revoke tokens. The only copy is deleted in any case.
     if (refreshToken) await anonymousApi.POST("/oidc/revoke", { body: { refreshToken } }).catch(() => {});
     location.reload();

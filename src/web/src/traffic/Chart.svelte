@@ -1,4 +1,4 @@
-<!-- @component A chart of the last hour, drawn by uPlot. Its legend has the minute under the pointer, or the last one. -->
+<!-- @component A chart over time, drawn by uPlot. Its legend has the period under the pointer, or the last one. -->
 <script lang="ts" module>
   import type { Schema } from "../api/client";
   import type { Tone } from "../design/tone";
@@ -15,17 +15,17 @@
   import { on } from "svelte/events";
   import uPlot from "uplot";
   import "uplot/dist/uPlot.min.css";
-  import { clockTime, MINUTE_MS, type Minute } from "./minutes";
+  import { clockTime, MINUTE_MS, type Period } from "./periods";
 
   interface Props {
     title: string;
-    minutes: Minute[];
+    periods: Period[];
     /** Must not change. */
     series: Series[];
     format: (value?: number) => string;
     marks: { time: number; description: string; href: string }[];
   }
-  let { title, minutes, series, format, marks }: Props = $props();
+  let { title, periods, series, format, marks }: Props = $props();
 
   const HEIGHT = 150;
   const MARGIN = { top: 14, right: 16, bottom: 24, left: 52 };
@@ -33,16 +33,17 @@
   let width = $state(0);
   let pointed = $state<number>();
   const swatches: HTMLElement[] = $state([]);
-  const shown = $derived(pointed === undefined ? minutes.findLast((it) => it.traffic) : minutes[pointed]);
-  // Two points for each minute: a slope from the minute before would seem to begin before its cause.
+  const shown = $derived(pointed === undefined ? periods.findLast((it) => it.traffic) : periods[pointed]);
+  // Two points for each period: a slope from the period before would seem to begin before its cause.
   const points: uPlot.AlignedData = $derived([
-    minutes.flatMap(({ start }) => [start, start + MINUTE_MS - 1]),
+    periods.flatMap(({ start, end }) => [start, end - 1]),
     ...series.map(({ value }) =>
-      minutes.map(({ traffic }) => (traffic && value(traffic)) ?? null).flatMap((y) => [y, y]),
+      periods.map(({ traffic }) => (traffic && value(traffic)) ?? null).flatMap((y) => [y, y]),
     ),
   ]);
-  const position = (time: number) =>
-    Math.min(1, Math.max(0, (time - (minutes[0]?.start ?? 0)) / (minutes.length * MINUTE_MS)));
+  const start = $derived(periods[0]?.start ?? 0);
+  const end = $derived(periods.at(-1)?.end ?? 1);
+  const position = (time: number) => Math.min(1, Math.max(0, (time - start) / (end - start)));
 
   /** A canvas knows no CSS variables, so it takes its colors from elements. */
   function configure(element: HTMLElement): uPlot.Options {
@@ -60,7 +61,7 @@
         {
           ...axis,
           size: MARGIN.bottom,
-          incrs: [1, 2, 5, 10, 15, 30].map((it) => it * MINUTE_MS),
+          incrs: [1, 2, 5, 10, 15, 30, 60, 120, 240, 360, 720].map((it) => it * MINUTE_MS),
           grid: { show: false },
           values: (_, times) => times.map(clockTime),
         },

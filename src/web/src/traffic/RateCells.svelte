@@ -5,14 +5,14 @@
 
 <script lang="ts">
   import type { Schema } from "../api/client";
-  import { lastHour } from "./minutes";
+  import { HOUR, listPeriods } from "./periods";
   import { calls, latency, percent, severity, severityTone, volume, type Judged } from "./rates";
   import Sparkline from "./Sparkline.svelte";
 
   let { row, history }: { row?: Judged & { traffic: Schema<"TrafficRates"> }; history?: Schema<"TrafficPoint">[] } =
     $props();
   const traffic = $derived(row?.traffic);
-  const minutes = $derived(history && lastHour(history).map((it) => it.traffic));
+  const minutes = $derived(history && listPeriods(history, HOUR).map((it) => it.traffic));
   const tone = $derived(row && severity(row) ? severityTone(severity(row)) : undefined);
 </script>
 

@@ -50,8 +50,8 @@ export const worstSeverity = (all: Judged[]) => all.reduce((worst, it) => Math.m
 export const severityTone = (level: number): Tone => (level === SEVERITY.error ? "bad" : level ? "warn" : "neutral");
 
 /** The end of "Calls to orders ...", for calls with a severity. */
-export function describeTrouble(level: number, traffic: Totals): string {
-  if (traffic.denied > traffic.errors) return "are denied";
+export function describeTrouble(level: number, isDenial: boolean): string {
+  if (isDenial) return "are denied";
   return level === SEVERITY.error ? "fail" : "have a warning";
 }
 

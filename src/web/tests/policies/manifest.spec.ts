@@ -2,11 +2,11 @@
 
 import { expect, test } from "@playwright/test";
 import { suggest } from "../../src/editor/completion";
-import { formatPath, locateError, parsePath } from "../../src/manifest/field-path";
+import { formatPath, locateError, parsePath, valueAt, type Path } from "../../src/manifest/field-path";
 import { typedValue, type FieldSchema } from "../../src/manifest/field-schema";
 import { forKubectlApply, forPlatform } from "../../src/manifest/forms";
 import { incomingChanges } from "../../src/manifest/merge";
-import { parseManifest, setField, toJson } from "../../src/manifest/yaml-text";
+import { parseManifest, setField, sortAsWritten, toJson, toYaml } from "../../src/manifest/yaml-text";
 
 const read = (text: string) => parseManifest(text).fields ?? {};
 
@@ -29,8 +29,44 @@ test("an edit keeps comments, unknown fields and large numbers", () => {
   ]);
 });
 
+test("merge keys and separators are read as kumactl reads them", () => {
+  const text = "---\n# none\n---\na: &x {k: {l: 1, m: 2}}\nb: {<<: *x, n: 3}\n---\n";
+  expect(toJson(read(text).b)).toBe('{"k":{"l":1,"m":2},"n":3}');
+  expect(toJson(read(setField(text, ["b", "k", "l"], 5n)))).toBe(
+    '{"a":{"k":{"l":1,"m":2}},"b":{"k":{"l":5,"m":2},"n":3}}',
+  );
+  expect(sortAsWritten("a: {app: x, 1st: y, 2: z}", ["a"], ["2", "app", "1st"])).toEqual(["app", "1st", "2"]);
+});
+
+test("an edit of one field of a random policy leaves all others unchanged", () => {
+  const TEXTS = ["no", "on", "010", "1.10", "1e3", "", "null", "a: b", "# c", "x\ny\n", " d", "*e", "2026-01-01", "é"];
+  const NAMES = ["a", "1", "02", "no", "kuma.io/zone", "x y", "to", "null"];
+  for (let seed = 1; seed <= 500; seed++) {
+    let state = seed;
+    const below = (limit: number) => (state = (state * 48271) % 2147483647) % limit;
+    const pick = <T>(items: T[]) => items[below(items.length)];
+    const leaves: Path[] = [];
+    const drawScalar = () => pick<unknown>([pick(TEXTS), BigInt(below(9)), 2n ** 63n, below(2) > 0]);
+    const draw = (path: Path): unknown => {
+      const shape = path.length ? below(5 - path.length) : 2;
+      if (!shape) return (leaves.push(path), drawScalar());
+      const size = 1 + below(3);
+      if (shape === 1) return Array.from({ length: size }, (_, index) => draw([...path, index]));
+      const first = below(NAMES.length - size);
+      return Object.fromEntries(NAMES.slice(first, first + size).map((name) => [name, draw([...path, name])]));
+    };
+    const spec = draw([]);
+    const expected = { spec, copy: structuredClone(spec), merged: structuredClone(spec) };
+    const text = `${toYaml({ spec }).replace("spec:", "spec: &s")}copy: *s\nmerged:\n  <<: *s\n`;
+    const path = [pick(Object.keys(expected)) ?? "", ...(pick(leaves) ?? [])];
+    const value = drawScalar();
+    Reflect.set(Object(valueAt(expected, path.slice(0, -1))), path.at(-1) ?? "", value);
+    expect(toJson(read(setField(text, path, value))), `seed ${seed}`).toBe(toJson(expected));
+  }
+});
+
 test("a text that is not one resource has an error", () => {
-  for (const text of ["", "- a", "a: 1\na: 2", "a: 1\n---\nb: 1", "a: *x", "a: &x [*x]"]) {
+  for (const text of ["", "- a", "a: 1\na: 2", "a: 1\n---\nb: 1", "a: *x", "a: &x [*x]", "a: 0443", "a: 1.10"]) {
     expect(parseManifest(text).errors, text).not.toEqual([]);
   }
 });
@@ -60,6 +96,8 @@ test("a merge takes separate changes, and asks about the others", () => {
     ["a: [1, 2]", "a: [3, 2]", "a: [1, 4]", "take a[1]"],
     ["a: [{b: 1}, {b: 2}]", "a: [{b: 1, c: 1}, {b: 2}]", "a: [{b: 2}, {b: 1}]", "ask a"],
     ["a: [{b: 1}]", "a: [{b: 1, c: 1}]", "a: [{b: 0}, {b: 1}]", "ask a"],
+    ["a: [{targetRef: x, b: 1}]", "a: [{targetRef: x, b: 2}]", "a: [{targetRef: z, b: 1}]", "ask a[0]"],
+    ["a: [{targetRef: x}]", "a: [{targetRef: x, b: 2}]", "a: [{targetRef: x, c: 1}]", "take a[0].c"],
   ] as const) {
     const changes = incomingChanges(read(base), read(mine), read(theirs));
     expect(changes.map(({ conflict, path }) => `${conflict ? "ask" : "take"} ${formatPath(path)}`).join(), theirs).toBe(

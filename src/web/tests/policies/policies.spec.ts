@@ -105,3 +105,11 @@ test("an edit that conflicts with another loses neither", async ({ page, api, ex
   await expect(page).toHaveURL(/changes\/\d+/);
   expect(await api.get(TIMEOUT_PATH)).toMatchObject(timeout({ idleTimeout: "2s", connectionTimeout: "4s" }));
 });
+
+test("a label whose name starts with a digit is added beside the others", async ({ page, api }) => {
+  await api.put(TIMEOUT_PATH, timeout({ idleTimeout: "1s" }));
+  await page.goto(EDIT_TIMEOUT);
+  await button(page, "Add an item to spec.targetRef.labels").click();
+  await page.keyboard.type("1st");
+  await expect(field(page, "YAML")).toContainText(/kuma.io\/workload: client\s*1st: /);
+});

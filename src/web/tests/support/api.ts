@@ -1,7 +1,7 @@
 // The REST API as the administrator. Resources are restored after each test.
 
 import { test } from "@playwright/test";
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { program } from "../../scripts/control-plane.js";
 
 export class TestApi {
@@ -38,8 +38,15 @@ export class TestApi {
 
   /** Returns the output. Writes are not undone. */
   kumactl(...args: string[]): string {
+    const { status, stdout, stderr } = this.tryKumactl(...args);
+    if (status !== 0) throw new Error(`kumactl ${args.join(" ")}: ${stdout}${stderr}`);
+    return stdout;
+  }
+
+  /** The same for a command that may fail. */
+  tryKumactl(...args: string[]) {
     const config = `--config-file=${test.info().outputPath("kumactl.yaml")}`;
-    const run = (...args: string[]) => execFileSync(program("kumactl"), [config, ...args], { encoding: "utf8" });
+    const run = (...args: string[]) => spawnSync(program("kumactl"), [config, ...args], { encoding: "utf8" });
     run("config", "control-planes", "add", "--overwrite", "--name=test", `--address=${this.url}`);
     return run(...args);
   }

@@ -197,6 +197,7 @@ fn egress_case(case: &str, golden: &Path) -> Result<(), String> {
         protocol: if case.ends_with("-tcp") { Protocol::Tcp } else { Protocol::Http },
         endpoints: vec![address],
         tls,
+        route_hosts: Default::default(),
     };
     let internal = InternalAddresses::parse(&["100.64.0.0/16"]);
     let traits = egress::EgressTraits {

@@ -169,11 +169,12 @@ fn mesh(name: &str) -> Arc<Resource> {
     Arc::new(documents::resource_of(registry::MESH, "", name, serde_json::json!({})))
 }
 
-/// What a store dump says of a resource besides what the control plane computes.
+/// What a store dump says of a resource besides what the control plane computes. That includes the `mode` of a new Mesh.
 fn written(resource: &Resource) -> (String, Value) {
     let mut document: Value = serde_json::from_str(&model::document::render(resource)).unwrap_or_default();
     if let Some(fields) = document.as_object_mut() {
-        fields.retain(|name, _| !["creationTime", "modificationTime", "labels", "kri"].contains(&name.as_str()));
+        fields
+            .retain(|name, _| !["creationTime", "modificationTime", "labels", "kri", "mode"].contains(&name.as_str()));
     }
     (resource.key.to_string(), document)
 }

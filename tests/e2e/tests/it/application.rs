@@ -51,7 +51,13 @@ impl Application {
 
     /// The first line and the headers of the last request.
     pub(crate) fn last_request(&self) -> String {
-        self.requests.lock().unwrap_or_else(PoisonError::into_inner).last().cloned().unwrap_or_default()
+        self.find_request("")
+    }
+
+    /// The same for the last one that began with this method and path.
+    pub(crate) fn find_request(&self, begin: &str) -> String {
+        let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        requests.iter().rfind(|request| request.starts_with(begin)).cloned().unwrap_or_default()
     }
 
     /// How many requests began with this method and path.

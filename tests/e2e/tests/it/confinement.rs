@@ -139,11 +139,13 @@ async fn logs_are_written_everywhere_except_into_the_files_of_kuma_dp() -> Resul
         ensure!(fs::read(path)? == before, "{} has changed", path.display());
     }
 
-    world.control_plane.apply(&build_access_log("files", &[&beside])).await?;
-    until_logged(&world, "/again", &[&beside]).await?;
-    world.client.call("/last").await?;
-    world.backend.process().stop().await?;
-    ensure!(fs::read_to_string(&beside)?.contains("logged /last"), "the last line was lost");
+    // An open connection keeps its logs, so only a line in a new file shows that the calls run this version.
+    let last = dir.join("last.log");
+    world.control_plane.apply(&build_access_log("files", &[&last])).await?;
+    until_logged(&world, "/again", &[&last]).await?;
+    ensure!(world.client.call("/last").await?.0 == 200);
+    ensure!(world.backend.process().stop().await?.success(), "{}", world.backend.process().log());
+    ensure!(fs::read_to_string(&last)?.contains("logged /last"), "the last line was lost");
     Ok(())
 }
 

@@ -219,7 +219,9 @@ impl Mesh {
         spans.retain(|span| span["tags"]["http.url"].as_str().is_some_and(|url| url.ends_with(path)));
         for (instance, kind) in [(caller, "CLIENT"), (server, "SERVER")] {
             let workload = instance.workload_kri();
-            let expected = json!({"path": path, "address": instance.address, "workload": workload});
+            // A server logs the address from which the proxy of its caller has connected.
+            let address = if kind == "CLIENT" { instance.address } else { "127.0.0.1" };
+            let expected = json!({"path": path, "address": address, "workload": workload});
             for (backend, log) in [("file", read("access.json")?), ("TCP", self.collector.logs())] {
                 let lines: Vec<_> = log.lines().filter(|line| line.contains(path)).collect();
                 let is_expected =

@@ -13,6 +13,7 @@ use test_support::has_program;
 use crate::nack::patch;
 use crate::prometheus::{Prometheus, alert_rules, dashboard_queries, project_file, selectors, shipped};
 use crate::status::resource;
+use crate::top::{Load, application};
 use crate::world::{SOON, allow, identity};
 
 /// A part of `prometheus.yaml` with the CA and a token of this control plane.
@@ -56,11 +57,11 @@ async fn config_of_machines(replicas: &[&ControlPlaneProcess], global: Option<&C
     Ok(config)
 }
 
-/// A global control plane, the zone east with three replicas and two proxies, and their Prometheus.
+/// A global control plane, the zone east with three replicas and three proxies, and their Prometheus.
 struct Monitored {
     prometheus: Prometheus,
     client: Proxy,
-    _backend: Proxy,
+    _servers: [Proxy; 2],
     east: Replicas,
     global: ControlPlaneProcess,
 }
@@ -80,10 +81,20 @@ impl Monitored {
 
         let backend = ProxySettings::service("default", "backend-1", "backend", workload.port());
         let backend = Proxy::start(sandbox, replicas[0], &ProxySettings { address: "127.0.0.2", ..backend }).await?;
-        let upstream = Upstream { kind: "MeshService", name: "backend".to_owned(), port: backend.inbound_port() };
-        let client = ProxySettings::client("default", "client-1", "client", vec![upstream]);
+        let cart = ProxySettings::service("default", "cart-1", "cart", application().await?);
+        let cart =
+            Proxy::start(sandbox, replicas[2], &ProxySettings { address: "127.0.0.3", protocol: "grpc", ..cart })
+                .await?;
+        let upstream =
+            |name: &str, it: &Proxy| Upstream { kind: "MeshService", name: name.to_owned(), port: it.inbound_port() };
+        let client = ProxySettings::client(
+            "default",
+            "client-1",
+            "client",
+            vec![upstream("backend", &backend), upstream("cart", &cart)],
+        );
         let client = Proxy::start(sandbox, replicas[1], &client).await?;
-        Ok(Self { prometheus, client, _backend: backend, east, global })
+        Ok(Self { prometheus, client, _servers: [backend, cart], east, global })
     }
 
     /// Causes denied and failed requests and a rejected configuration, so that every query has something to show.
@@ -96,11 +107,25 @@ impl Monitored {
         global.apply(&resource("MeshFaultInjection", "abort", abort)).await?;
         global.apply(&patch("no-address")).await?;
 
+        let mut load = Load::default();
+        load.add(client, 1, "/grpc/14", 5)?;
+
         let mut queries = dashboard_queries("control-plane", |row| row != "Kubernetes")?;
+        queries.extend(dashboard_queries("proxies", |_| true)?);
         queries.extend(dashboard_queries("services", |_| true)?);
         queries.extend(alert_rules()?.iter().filter_map(|rule| rule["expr"].as_str()).flat_map(selectors));
         queries.retain(|query| !query.starts_with("rollout_"));
         queries.insert(r#"ALERTS{alertname="KumaError", code="FaultInjected", service=~".+"}"#.to_owned());
+        let of_cart = r#"zone="east", service="cart", cause="application error""#;
+        queries.extend([
+            format!(r#"ALERTS{{alertname="KumaCallsFail", {of_cart}}}"#),
+            format!(
+                r#"mesh_call_errors_total{{{of_cart}, service_zone="east", caller="client", status="UNAVAILABLE"}}"#
+            ),
+            format!(r#"mesh_served_call_errors_total{{{of_cart}, route=~"POST /grpc/.+"}}"#),
+            r#"abs(sum(rate(mesh_calls_total{service="cart"}[15s])) - 5) < 1"#.to_owned(),
+            r#"ALERTS{alertname="KumaWorkloadErrors", kuma_workload="cart"}"#.to_owned(),
+        ]);
         let mut seconds = 10;
         let activity = async || {
             seconds += 1;
@@ -123,7 +148,7 @@ async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
     let workload = RunningWorkload::start("backend").await?;
     let mut mesh = Box::pin(Monitored::start(&sandbox, &workload)).await?;
     mesh.client.call_until(SOON, |status, _| status == 200).await?;
-    mesh.prometheus.until("sum(up) == 6 and count(up) == 6").await?;
+    mesh.prometheus.until("sum(up) == 7 and count(up) == 7").await?;
     mesh.prometheus.until_healthy().await?;
 
     mesh.every_query_has_data().await?;

@@ -63,6 +63,8 @@ async fn its_workloads_call_each_other_until_an_identity_of_a_user_selects_the_s
 
     let mut own = identity("24h");
     own["spec"]["selector"]["dataplane"]["matchLabels"] = json!({"kuma.io/workload": "ledger"});
+    let preview = kumactl.run(&["diff", "-f", "-"], &own.to_string()).await?.1;
+    ensure!(preview.contains("the default permission ends"), preview);
     control_plane.apply(&own).await?;
     ledger.client.call_until(SOON, |status, _| status == 403).await?;
     orders.until_encrypted_call().await?;

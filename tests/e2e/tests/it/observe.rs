@@ -6,7 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_support::until;
 
-use crate::world::World;
+use crate::collector::Collector;
+use crate::status::resource;
+use crate::world::{SOON, World};
 
 #[tokio::test]
 async fn a_proxy_shows_its_configuration_and_its_metrics() -> Result<()> {
@@ -35,10 +37,10 @@ async fn a_proxy_shows_its_configuration_and_its_metrics() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_default_access_log_has_no_query_and_is_closed_to_other_users() -> Result<()> {
+async fn the_default_access_log_has_no_query_and_is_closed_to_other_users_and_follows_a_rotation() -> Result<()> {
     let open = tempfile::tempdir()?;
-    let world = World::permitted("24h").await?;
-    // Envoy creates the first file. It is confined, so `kuma-dp` creates the second.
+    let mut world = World::permitted("24h").await?;
+    // Envoy is confined, and could not create the second file by itself.
     let files = [open.path().join("outbound.log"), world.sandbox.dir().join("inbound.log")];
     let [outbound, inbound] =
         files.each_ref().map(|path| json!({"backends": [{"type": "File", "file": {"path": path}}]}));
@@ -51,7 +53,7 @@ async fn the_default_access_log_has_no_query_and_is_closed_to_other_users() -> R
             .apply(&json!({"type": "MeshAccessLog", "mesh": "default", "name": name, "spec": spec}))
             .await?;
     }
-    for file in &files {
+    for file in files.iter().chain(&files) {
         let call_and_read = async || {
             world.client.call("/pay?access_token=hunter2").await?;
             Ok(std::fs::read_to_string(file).unwrap_or_default())
@@ -59,6 +61,42 @@ async fn the_default_access_log_has_no_query_and_is_closed_to_other_users() -> R
         let log = until("a line in the log", call_and_read, |log: &String| log.contains("GET /pay")).await?;
         ensure!(log.contains("\"GET /pay HTTP/") && !log.contains("hunter2"), "{log}");
         assert_eq!(std::fs::metadata(file)?.permissions().mode() & 0o007, 0);
+        let caller =
+            if *file == files[0] { "\"client\"" } else { "\"spiffe://default.default.mesh.local/workload/client\"" };
+        ensure!(log.contains(caller), "{log}");
+        std::fs::rename(file, file.with_extension("1"))?;
+        for proxy in [&mut world.client, &mut world.backend] {
+            proxy.process().signal(nix::sys::signal::Signal::SIGUSR1)?;
+        }
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn spans_say_who_has_called_what_and_lost_logs_are_a_finding() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let collector = Collector::start().await?;
+    let zipkin = json!({"type": "Zipkin", "zipkin": {"url": collector.zipkin_url}});
+    world.control_plane.apply(&resource("MeshTrace", "trace", json!({"default": {"backends": [zipkin]}}))).await?;
+    let nobody = json!({"type": "Tcp", "tcp": {"address": format!("127.0.0.1:{}", sandbox::free_port()?)}});
+    world
+        .control_plane
+        .apply(&resource("MeshAccessLog", "log", json!({"rules": [{"default": {"backends": [nobody]}}]})))
+        .await?;
+    for (kind, attribute, value) in [
+        ("SERVER", "kuma.caller", "spiffe://default.default.mesh.local/workload/client"),
+        ("CLIENT", "service.peer.name", "backend"),
+    ] {
+        let find_span = async || {
+            world.client.call("/pay?card=1").await?;
+            Ok(collector.spans()?.into_iter().find(|span| span["kind"] == kind))
+        };
+        let span = until("a span", find_span, Option::is_some).await?.context("no span")?;
+        let tags = &span["tags"];
+        let found = [&span["name"], &tags["url.path"], &tags["http.response.status_code"], &tags[attribute]];
+        assert_eq!(found, ["GET", "/pay", "200", value], "{span:#}");
+    }
+    let is_named =
+        |report: &serde_json::Value| report.to_string().contains("backend-1 drops access logs for 127.0.0.1:");
+    world.control_plane.until("/check", SOON, is_named).await.map(drop)
 }

@@ -75,3 +75,32 @@ async fn a_name_with_the_hash_of_a_permitted_one_keeps_no_connection() -> Result
     let is_open = async || Ok(echo(&mut stream, "forbidden").await.is_ok());
     poll("the connection is closed", SOON, is_open, |is_open| !is_open).await.map(drop)
 }
+
+#[tokio::test]
+async fn a_renamed_port_keeps_its_listener_and_gets_later_changes() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    for protocol in ["tcp", "http"] {
+        let mut mesh = Services::with_protocol(protocol, &[("app", application.port())]).await?;
+        let port = mesh.proxies[0].inbound_port();
+        let build_service = |name: &str| {
+            let ports = json!([{"name": name, "port": port, "targetPort": port, "appProtocol": protocol}]);
+            json!({"selector": {"dataplaneLabels": {"matchLabels": {"kuma.io/workload": "app"}}}, "ports": ports})
+        };
+        mesh.apply("MeshService", "app", build_service("first")).await?;
+        let mut stream = upgrade(mesh.port(0)?, "/", "websocket").await?;
+        for (name, restarts) in [("second", true), ("third", false)] {
+            mesh.apply("MeshService", "app", build_service(name)).await?;
+            ensure!(mesh.client.call("/").await?.0 == 200);
+            let connections = format!("/stats?filter=cluster.kri_.*_{name}.upstream_cx_total");
+            ensure!(mesh.client.admin(&connections).await?.trim().ends_with(": 1"), "{protocol} {name}");
+            if restarts {
+                mesh.control_plane.process().stop().await?;
+                mesh.control_plane.start_again().await?;
+            }
+        }
+        echo(&mut stream, "still there").await?;
+        let removed = mesh.client.admin("/stats?filter=listener_manager.listener_(removed|modified)").await?;
+        ensure!(removed.lines().all(|line| line.ends_with(": 0")), "{protocol}: {removed}");
+    }
+    Ok(())
+}

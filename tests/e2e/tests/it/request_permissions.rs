@@ -34,9 +34,11 @@ impl Issuer {
 
     /// The header with a token, without the end of its line.
     pub(crate) fn sign(&self, mut claims: Value) -> Result<String> {
-        for (name, default) in [("iss", "login"), ("aud", "app")] {
-            claims.as_object_mut().context("no claims")?.entry(name).or_insert(default.into());
+        let fields = claims.as_object_mut().context("no claims")?;
+        for (name, default) in [("iss", json!("login")), ("aud", json!("app")), ("exp", json!(u32::MAX))] {
+            fields.entry(name).or_insert(default);
         }
+        fields.retain(|_, value| !value.is_null());
         let signed = [json!({"alg": "ES256"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
         let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes())?;
         Ok(format!("authorization: Bearer {signed}.{}", BASE64.encode(signature)))
@@ -176,8 +178,11 @@ async fn only_verified_claims_count() -> Result<()> {
     expect(&mesh, 401, "GET", "/", &(Issuer::new()?.sign(valid.clone())? + "\r\n")).await?;
     for (name, value, status) in [
         ("exp", json!(1), 401),
+        ("exp", Value::Null, 401),
         ("iss", json!("other"), 401),
         ("aud", json!("other"), 403),
+        ("aud", json!("https://app/"), 403),
+        ("aud", json!(["other", "app"]), 200),
         ("scope", json!("read"), 403),
         ("verified", json!(false), 403),
         ("sub", json!("ann"), 200),

@@ -85,7 +85,8 @@ async fn changes_of_mtls_wait_for_a_caller_whose_agent_is_stalled_and_fail_no_re
         }
     };
     let changes = async {
-        let waits = |faults: &Value| faults["warnings"].to_string().contains("WaitingForProxies");
+        // A first step may wait only for the server, and end.
+        let waits = |faults: &Value| faults["warnings"].to_string().contains("proxy client-1");
         for change in [versions("TLS12"), versions("TLS13"), off, on] {
             world.client.process().signal(Signal::SIGSTOP)?;
             let report = world.control_plane.post("/apply", &change).await?;

@@ -73,6 +73,32 @@ async fn smoke_a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Resul
 }
 
 #[tokio::test]
+async fn a_file_is_awaited_as_a_whole_and_only_for_its_own_resources() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let control_plane = &world.control_plane;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
+    let typo = route("backend", "bakend", world.backend.inbound_port());
+    let slow = timeout(json!({"kind": "Mesh"}));
+    let revision = control_plane.write(&slow).await?;
+    control_plane.get("/propagation?wait=10s").await?;
+    control_plane.apply(&typo).await?;
+    let wait = async |documents: &[&Value]| {
+        let (code, out, err) =
+            kumactl.run(WAIT, &Vec::from_iter(documents.iter().map(ToString::to_string)).join("\n---\n")).await?;
+        anyhow::Ok((code, out + &err))
+    };
+    let (code, text) = wait(&[&allow_all(), &slow]).await?;
+    ensure!(code == Some(0) && text.starts_with(&format!("revision {revision} has reached all 2 proxies")), "{text}");
+    let (code, text) = wait(&[&typo, &slow]).await?;
+    ensure!(code == Some(2) && text.contains("bakend"), "{text}");
+    let (code, text) = wait(&[&slow, &service("missing")]).await?;
+    ensure!(code == Some(1) && text.contains("missing") && text.contains("does not exist"), "{text}");
+    let empty = control_plane.post("/propagation", &json!({"resources": []})).await;
+    ensure!(empty.is_err_and(|error| error.to_string().contains("name at least one resource")));
+    Ok(())
+}
+
+#[tokio::test]
 async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
     let world = World::permitted("24h").await?;
     let control_plane = &world.control_plane;

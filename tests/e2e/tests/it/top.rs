@@ -23,13 +23,14 @@ use crate::world::{SOON, allow};
 pub(crate) struct Load(JoinSet<()>);
 
 impl Load {
-    /// A request for `/hang` is cancelled after a second, and one for `/slow/cancelled` after a tenth.
+    /// A request for `/slow/cancelled` is cancelled after 100 ms. One for `/hang` is cancelled after four seconds: only a request that
+    /// has waited much longer than the usual ones is an error, and on a busy machine `/slow` can take a second.
     pub(crate) fn add(&mut self, proxy: &Proxy, outbound: usize, path: &str, per_second: u32) -> Result<()> {
         let port = proxy.outbound_port(outbound).context("no such outbound")?;
         let headers = if path.starts_with("/grpc") { "content-type: application/grpc\r\n" } else { "" };
         let text = request("POST", path, headers);
         let timeout = match path {
-            "/hang" => Duration::from_secs(1),
+            "/hang" => Duration::from_secs(4),
             "/slow/cancelled" => Duration::from_millis(100),
             _ => SOON,
         };
@@ -252,4 +253,32 @@ async fn without_the_permission_traffic_is_unknown() -> Result<()> {
         "Access Denied",
     )
     .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn services_that_share_an_instance_do_not_share_its_failures() -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    control_plane.apply(&identity("24h")).await?;
+    control_plane.apply(&allow("Exact", "spiffe://default.default.mesh.local/workload/web")).await?;
+    let names = ["front", "admin"];
+    for name in names {
+        control_plane.apply(&service(name, "http", &json!({"kuma.io/workload": "shop"}))).await?;
+    }
+    let shop = ProxySettings::service("default", "shop", "shop", application().await?);
+    let _shop = Proxy::start(&sandbox, &control_plane, &shop).await?;
+    let outbounds = names.map(|name| Upstream { kind: "MeshService", name: name.to_owned(), port: 80 }).into();
+    let web =
+        Proxy::start(&sandbox, &control_plane, &ProxySettings::client("default", "web", "web", outbounds)).await?;
+    web.call_until(SOON, |status, _| status == 200).await?;
+    let mut load = Load::default();
+    load.add(&web, 0, "/", 10)?;
+    load.add(&web, 1, "/500", 10)?;
+    measures(&control_plane, "", "{front: {requests: 10, errors: 0}, admin: {requests: 10, errors: 10}}").await?;
+    let has_problem = |report: &Value| report["problems"].as_array().is_some_and(|all| !all.is_empty());
+    control_plane.until("/meshes/default/_traffic/admin", SOON, has_problem).await?;
+    let front = control_plane.get("/meshes/default/_traffic/front").await?;
+    ensure!(!has_problem(&front) && front["failedCalls"] == json!([]), "{front:#}");
+    ensure!(front["instances"][0]["traffic"]["errors"] == 0.0 && front["routes"][0]["route"] == "POST /", "{front:#}");
+    Ok(())
 }

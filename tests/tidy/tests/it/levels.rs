@@ -157,15 +157,21 @@ fn is_for_tests(file: &Path) -> bool {
 }
 
 #[test]
-fn only_one_module_speaks_bincode_and_yaml() {
-    let allowed = [("bincode::", "raft/src/format/codec"), ("serde_saphyr::", "src/mesh/model/src/yaml")];
-    let exceptions = ["src/agent/", "src/programs/kuma-dp/src", "src/programs/kuma-cp/src", "tests/"];
+fn only_one_module_speaks_each_format() {
+    let allowed = [
+        ("bincode::", "raft/src/format/codec"),
+        ("granit_parser::", "src/mesh/model/src/yaml"),
+        ("serde_saphyr::", "tests/"),
+        ("encoding_rs::", "src/process/text-files"),
+        ("use pem::", "src/process/pem-blocks"),
+        ("PemObject", "src/process/pem-blocks"),
+    ];
     let mut found = Vec::new();
     for file in rust_files() {
         let path = shown(&file);
         let text = read(&file);
         for (word, home) in allowed {
-            let is_elsewhere = !path.starts_with(home) && !exceptions.iter().any(|e| path.starts_with(e));
+            let is_elsewhere = !path.starts_with(home) && !path.starts_with("tests/") && !is_for_tests(&file);
             if is_elsewhere && text.lines().any(|line| line.contains(word) && !line.trim_start().starts_with("//")) {
                 found.push(format!("{path} uses {word}"));
             }

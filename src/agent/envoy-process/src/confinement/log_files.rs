@@ -1,6 +1,7 @@
-//! Writes the log files that a confined Envoy cannot create. Envoy gets the path of a named pipe instead.
+//! Writes the log files of Envoy, which gets the path of a named pipe instead. Envoy itself would keep writing to a file that was
+//! rotated, and cannot create files everywhere while it is confined.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::allow_list::{FileId, ResolvedPath, is_virtual, list_allowed, list_locations};
+use super::allow_list::{FileId, ResolvedPath, is_virtual};
 use super::log_paths::replace_paths;
 
 /// The mode with which Envoy creates a log.
@@ -34,8 +35,6 @@ struct LogPipes {
     /// Has the pipes, and is deleted with them.
     directory: PathBuf,
     protected: Vec<PathBuf>,
-    /// The directories in and below which Envoy can write by itself.
-    allowed: BTreeSet<FileId>,
     /// By the path in the configuration; `None` if Envoy opens that. Like Envoy, this keeps a log until the process ends.
     known: BTreeMap<String, Option<LogPipe>>,
 }
@@ -49,16 +48,14 @@ struct LogPipe {
 }
 
 impl LogFiles {
-    /// Envoy cannot write to the paths in `denied`, and no log may be in those in `protected`. All are absolute.
-    pub(super) fn create(work_dir: &Path, denied: &[PathBuf], protected: Vec<PathBuf>) -> Self {
+    /// No log may be in the `protected` paths, which are absolute.
+    pub(super) fn create(work_dir: &Path, protected: Vec<PathBuf>) -> Self {
         let directory = work_dir.join(format!("kuma-log-pipes-{}", Generation::current().inheritance.number));
         if let Err(error) = private_files::create_dir(&directory) {
             tracing::warn!(%error, "could not create {}, so Envoy may reject access logs", directory.display());
             return Self::default();
         }
-        let directories = list_allowed(&list_locations(denied)).into_iter().filter(|path| path.is_dir());
-        let allowed = directories.filter_map(|path| FileId::read(&path)).collect();
-        Self(Arc::new(Mutex::new(Some(LogPipes { directory, protected, allowed, known: BTreeMap::new() }))))
+        Self(Arc::new(Mutex::new(Some(LogPipes { directory, protected, known: BTreeMap::new() }))))
     }
 
     /// The directory of the pipes, to which Envoy must be able to write.
@@ -105,22 +102,17 @@ impl LogPipes {
         if !self.known.contains_key(configured) {
             let path = std::path::absolute(configured).ok()?;
             let target = ResolvedPath::new(&path).target;
-            let pipe = if is_virtual(&path) || self.is_left_to_envoy(&target) {
-                None
-            } else {
-                let log = |error: &anyhow::Error| tracing::warn!(path = configured, "could not open a log: {error:#}");
-                Some(self.start_copy(target).inspect_err(log).ok()?)
-            };
+            let pipe =
+                if is_virtual(&path) || is_virtual(&target) || target.metadata().is_ok_and(|file| !file.is_file()) {
+                    None
+                } else {
+                    let log =
+                        |error: &anyhow::Error| tracing::warn!(path = configured, "could not open a log: {error:#}");
+                    Some(self.start_copy(target).inspect_err(log).ok()?)
+                };
             self.known.insert(configured.to_owned(), pipe);
         }
         self.known.get(configured)?.as_ref()?.path.to_str().map(str::to_owned)
-    }
-
-    fn is_left_to_envoy(&self, target: &Path) -> bool {
-        let mut directories = target.ancestors().skip(1).filter_map(FileId::read);
-        directories.any(|directory| self.allowed.contains(&directory))
-            || is_virtual(target)
-            || target.metadata().is_ok_and(|file| !file.is_file())
     }
 
     fn start_copy(&self, target: PathBuf) -> Result<LogPipe> {
@@ -156,17 +148,20 @@ fn open_log(path: &Path) -> std::io::Result<File> {
     Ok(openat2(CWD, path, flags, LOG_MODE, ResolveFlags::NO_SYMLINKS)?.into())
 }
 
-/// Copies until the pipe has no writer. Each chunk goes to the file that is at `path` then, so the log can be rotated.
+/// Copies until the pipe has no writer. Each line goes to the file that is at `path` then, so the log can be rotated.
 fn copy(mut pipe: File, mut file: File, path: &Path) {
     let mut chunk = vec![0; CHUNK_LEN];
     let mut logged = RepeatFilter::default();
+    let mut is_line_complete = true;
     loop {
         let len = match pipe.read(&mut chunk) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Ok(0) | Err(_) => return,
             Ok(len) => len,
         };
-        file = open_log(path).unwrap_or(file);
+        if std::mem::replace(&mut is_line_complete, chunk[..len].ends_with(b"\n")) {
+            file = open_log(path).unwrap_or(file);
+        }
         if let Err(error) = file.write_all(&chunk[..len])
             && logged.allows(&error.to_string())
         {

@@ -40,7 +40,7 @@ impl Confinement {
             Ok(()) => Self::plan(files, work_dir),
             Err(error) => {
                 let gap = format!("Envoy can read and change the credentials and the cache of kuma-dp: {error:#}");
-                Self { gap: Some(gap), ..Self::default() }
+                Self { gap: Some(gap), flags: ConfinementFlags::default(), ..Self::plan(files, work_dir) }
             }
         };
         if let Some(gap) = &confinement.gap {
@@ -66,7 +66,7 @@ impl Confinement {
             ));
             false
         });
-        let logs = LogFiles::create(work_dir, &deny_write, protected);
+        let logs = LogFiles::create(work_dir, protected);
         let allow_write = Vec::from_iter(logs.directory());
         Self {
             flags: ConfinementFlags { work_dir: Some(work_dir.to_owned()), deny_read, deny_write, allow_write },

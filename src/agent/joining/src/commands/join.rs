@@ -20,6 +20,7 @@ use crate::proxy::JoinedProxy;
 use crate::rules::inputs::{ProxyWishes, RuleInputs};
 use crate::rules::watcher;
 use crate::state::{StateDir, path_or_default};
+use crate::survey::resolver::{self, NameProbe};
 use crate::systemd::{self, SystemdUnit, WatcherUnit};
 
 /// Ends the error of a first join with transparent proxying.
@@ -61,11 +62,16 @@ pub async fn join(
             return Err(error);
         }
     };
+    if plan.proxy.flags.transparent_proxy {
+        // After a failure, the report says what to edit.
+        resolver::prefer_dns().ok().flatten().into_iter().for_each(|change| line("Resolver", &change));
+    }
     drop(setup_lock);
+    let mut probe = plan.proxy.flags.transparent_proxy.then(NameProbe::start).flatten();
     let started = if as_unit || keeps_running {
         let unit = SystemdUnit::new(&state);
         line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
-        match act_as(user.as_ref(), report::when_ready(&state, &plan, timeout)).await {
+        match act_as(user.as_ref(), report::when_ready(&state, &plan, &mut probe, timeout)).await {
             Ok(()) if as_unit => unit.until_active(timeout).await,
             waited => waited,
         }
@@ -75,13 +81,13 @@ pub async fn join(
         line("Runs as", &format!("a background process that logs to {}", log.display()));
         let ready_or_exit = async {
             tokio::select! {
-                ready = report::when_ready(&state, &plan, timeout) => ready,
+                ready = report::when_ready(&state, &plan, &mut probe, timeout) => ready,
                 status = child.wait() => bail!("the proxy has stopped ({}); see {}", status?, log.display()),
             }
         };
         act_as(user.as_ref(), ready_or_exit).await
     } else {
-        return run_in_foreground(&state, &plan, timeout, run_proxy).await;
+        return run_in_foreground(&state, &plan, probe, timeout, run_proxy).await;
     };
     let Err(error) = started else { return Ok(()) };
     bail!("{error:#}\n{}", undo_or_advise(&state, &plan.proxy).await?)
@@ -180,12 +186,13 @@ fn may_have_joined(state: &StateDir, error: &anyhow::Error) -> bool {
 async fn run_in_foreground(
     state: &StateDir,
     plan: &JoinPlan,
+    mut probe: Option<NameProbe>,
     timeout: Duration,
     run_proxy: impl AsyncFnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
     line("Runs as", "this process, until you stop it; the same command starts it again");
     let progress = async {
-        while let Err(error) = report::when_ready(state, plan, timeout).await {
+        while let Err(error) = report::when_ready(state, plan, &mut probe, timeout).await {
             if state.is_join_unfinished() {
                 return Err(error);
             }
@@ -281,8 +288,8 @@ fn parse_token(text: &str, flags: &JoinFlags) -> Result<JoinToken> {
 }
 
 fn read_platform_token(path: &Path) -> Result<PlatformToken> {
-    let text = std::fs::read_to_string(path)
-        .with_context(|| format!("--platform-token-file: could not read {}", path.display()))?;
+    let text =
+        text_files::read(path).with_context(|| format!("--platform-token-file: could not read {}", path.display()))?;
     Ok(PlatformToken(text.trim().to_owned()))
 }
 

@@ -1,18 +1,15 @@
 //! `kuma-dp leave`. The state directory goes last, so the same command completes a leave that was interrupted.
 
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 
 use crate::proxy::JoinedProxy;
 use crate::rules::watcher;
 use crate::state::{NewerSettings, StateDir};
+use crate::survey::resolver;
 use crate::systemd::{SystemdUnit, WatcherUnit};
 use crate::{account, process};
-
-/// How long callers usually need to learn that an address no longer accepts mTLS.
-const CALLER_UPDATE_TIME: Duration = Duration::from_secs(1);
 
 /// Revokes the token, drains the proxy, and removes all that `join` has installed.
 ///
@@ -32,7 +29,7 @@ pub async fn leave(state_dir: Option<&Path>, is_forced: bool) -> Result<()> {
     };
     let (name, mesh) = proxy.as_ref().map_or(("NAME", "MESH"), |proxy| (&proxy.name, proxy.mesh()));
     let revoke = format!("kumactl revoke machine {name} --mesh {mesh} --token-only");
-    // Callers move to other instances while the proxy still answers.
+    // The control plane answers when callers have moved. Until then the proxy serves them.
     let outcome = match deregister(&state).await {
         Ok(true) => "Its token is revoked, and its Dataplane is deleted.".to_owned(),
         Ok(false) => format!("It had no token. If an interrupted join has taken its name, run `{revoke}`."),
@@ -43,13 +40,13 @@ pub async fn leave(state_dir: Option<&Path>, is_forced: bool) -> Result<()> {
     };
     // New connections go straight to the application, instead of being refused while the proxy stops.
     if proxy.as_ref().is_some_and(JoinedProxy::redirects_declared) {
-        tokio::time::sleep(CALLER_UPDATE_TIME).await;
         watcher::remove(&state).await?;
     }
     process::stop(&state).await?;
     SystemdUnit::new(&state).remove()?;
     if proxy.is_some_and(|proxy| proxy.flags.transparent_proxy) {
         watcher::remove(&state).await?;
+        resolver::restore().context("could not restore /etc/nsswitch.conf")?;
     } else {
         watcher::stop(&state).await?;
         WatcherUnit::remove(&state)?;

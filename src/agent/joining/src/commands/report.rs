@@ -21,7 +21,7 @@ use crate::output::{join_all, line};
 use crate::proxy::{JoinedProxy, RedirectMode, local};
 use crate::service::LocalDataplane;
 use crate::state::{StateDir, read_json};
-use crate::survey::resolver;
+use crate::survey::resolver::NameProbe;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
@@ -44,7 +44,12 @@ struct EnvoyFacts {
 ///
 /// # Errors
 /// Why the proxy is not ready after `timeout`.
-pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Duration) -> Result<()> {
+pub(super) async fn when_ready(
+    state: &StateDir,
+    plan: &JoinPlan,
+    probe: &mut Option<NameProbe>,
+    timeout: Duration,
+) -> Result<()> {
     let envoy =
         wait(state, plan, timeout).await.with_context(|| format!("the proxy is not ready after {timeout:?}"))?;
     state.set_join_unfinished(false)?;
@@ -99,7 +104,9 @@ pub(super) async fn when_ready(state: &StateDir, plan: &JoinPlan, timeout: Durat
     if proxy.flags.transparent_proxy {
         let status = RulesStatus::read(&state.rules_status_file()).unwrap_or_default();
         describe_redirection(proxy, &status);
-        limits.extend(resolver::find_problem());
+        if let Some(mut probe) = probe.take() {
+            limits.extend(probe.find_problem().await);
+        }
         if envoy.is_strict {
             line("mTLS", "strict, so callers that have not joined are refused");
             let clients = join_all(&status.direct_clients);

@@ -1,13 +1,14 @@
 //! Computes the rules of a joined machine from its settings, and from what can change while it runs.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use ipnet::IpNet;
-use iptables::{DeclaredTraffic, MachineRules, ProgramsOfFamilies, name_servers};
+use iptables::{DeclaredTraffic, InstanceCalls, MachineRules, ProgramsOfFamilies, name_servers};
 use machine::{RESOLV_CONF, is_own_address};
 use nix::unistd::User;
 use redirection::{DeclaredPort, RedirectRequest, RulesStatus};
@@ -42,14 +43,15 @@ pub(crate) struct ProxyWishes {
     /// The inode and the time of the last change of each file.
     versions: Option<[Option<(u64, i64, i64)>; 2]>,
     ranges: Vec<IpNet>,
-    request: RedirectRequest,
+    ports: BTreeSet<DeclaredPort>,
+    instances: Arc<BTreeSet<SocketAddr>>,
+    unreachable: Arc<BTreeSet<SocketAddr>>,
 }
 
 impl ProxyWishes {
     /// The wishes of a proxy that has not run yet.
     pub(crate) fn for_dataplane(dataplane: &LocalDataplane) -> Self {
-        let request = RedirectRequest { ports: DeclaredPort::list(&dataplane.spec), ..RedirectRequest::default() };
-        Self { request, ..Self::default() }
+        Self { ports: DeclaredPort::list(&dataplane.spec), ..Self::default() }
     }
 
     /// Reads the files again if they have changed.
@@ -67,10 +69,10 @@ impl ProxyWishes {
         };
         let (ranges, request, described) = act_as(Some(user), read).await?;
         let described = described.map(|dataplane| DeclaredPort::list(&dataplane.spec));
-        self.request = match request {
+        let RedirectRequest { ports, instances, unreachable } = match request {
             Some(request) if proxy.flags.dataplane_file.is_some() => {
                 let installed = RulesStatus::read(&state.rules_status_file()).and_then(|status| status.ports);
-                let described = described.unwrap_or_else(|_| std::mem::take(&mut self.request.ports));
+                let described = described.unwrap_or_else(|_| std::mem::take(&mut self.ports));
                 RedirectRequest {
                     ports: choose_ports(request.ports, described, &installed.unwrap_or_default()),
                     ..request
@@ -78,8 +80,26 @@ impl ProxyWishes {
             }
             request => RedirectRequest { ports: described?, ..request.unwrap_or_default() },
         };
-        (self.ranges, self.versions) = (ranges, Some(versions));
+        *self = Self {
+            versions: Some(versions),
+            ranges,
+            ports,
+            instances: instances.into(),
+            unreachable: unreachable.into(),
+        };
         Ok(())
+    }
+
+    /// The calls to instances that go to `outbound_port`. With all ports redirected, they need no rules of their own.
+    pub(super) fn describe_calls(&self, proxy: &JoinedProxy, user: &User, outbound_port: u16) -> InstanceCalls {
+        let select = |all: &Arc<_>| if proxy.redirects_declared() { Arc::clone(all) } else { Arc::default() };
+        InstanceCalls {
+            instances: select(&self.instances),
+            unreachable: select(&self.unreachable),
+            excluded_ports: proxy.flags.exclude_outbound_ports.iter().map(|port| port.get()).collect(),
+            uid: user.uid.as_raw(),
+            outbound_port,
+        }
     }
 }
 
@@ -109,7 +129,7 @@ impl RuleInputs {
         let resolv_conf =
             if redirects_dns { std::fs::read_to_string(RESOLV_CONF).unwrap_or_default() } else { String::new() };
         let declared = proxy.redirects_declared().then(|| {
-            let RedirectRequest { ports: declared, instances, unreachable } = &wishes.request;
+            let declared = &wishes.ports;
             // A refused connection lets the caller try another instance, which one that Envoy closes does not.
             let is_served = |it: &&DeclaredPort| {
                 let accepts =
@@ -125,8 +145,6 @@ impl RuleInputs {
                 ports,
                 open_ports: declared.iter().filter(is_served).map(|it| it.port).collect(),
                 ranges: wishes.ranges.clone(),
-                instances: instances.clone(),
-                unreachable: unreachable.clone(),
                 has_bridge_filter: Path::new(BRIDGE_FILTER).exists(),
             }
         });
@@ -140,11 +158,8 @@ impl RuleInputs {
 
     /// The traffic that must not bypass the proxy while the rules are deleted. With all ports redirected, it is that to the application.
     pub(super) fn select_guarded(&self, wishes: &ProxyWishes) -> DeclaredTraffic {
-        let Some(DeclaredTraffic { ports, ranges, instances, containers, .. }) = self.declared.clone() else {
-            let ports = wishes.request.ports.iter().map(|declared| declared.port).collect();
-            return DeclaredTraffic { ports, ..DeclaredTraffic::default() };
-        };
-        DeclaredTraffic { ports, ranges, instances, containers, ..DeclaredTraffic::default() }
+        let ports = || wishes.ports.iter().map(|declared| declared.port).collect();
+        self.declared.clone().unwrap_or_else(|| DeclaredTraffic { ports: ports(), ..DeclaredTraffic::default() })
     }
 
     /// The rules, and the settings with which they are installed.

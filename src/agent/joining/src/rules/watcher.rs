@@ -8,7 +8,10 @@ use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use iptables::{DeclaredTraffic, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS};
+use background::scale_pause;
+use iptables::{
+    DeclaredTraffic, InstanceCalls, InstanceRedirection, KernelRules, ProgramsOfFamilies, RuleGuard, SOURCE_PORTS,
+};
 use logging::SystemdState;
 use machine::files::write_public;
 use machine::is_own_address;
@@ -53,9 +56,12 @@ pub async fn redirect(state_dir: Option<&Path>, follows: bool, parent: Option<i3
     let _lock = state.lock_watcher()?;
     let mut watcher = Watcher::new(&state, &proxy, &user)?;
     watcher.status.watcher = Some(std::process::id().cast_signed());
+    let mut pending_since = None;
     while parent.is_none_or(|parent| getppid() == Pid::from_raw(parent)) {
         watcher.check().await;
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // A proxy that starts is not ready until the rules lead to its Envoy.
+        pending_since = watcher.status.is_pending().then(|| pending_since.unwrap_or_else(Instant::now));
+        tokio::time::sleep(pending_since.map_or(POLL_INTERVAL, |since| scale_pause(since, POLL_INTERVAL))).await;
     }
     if state.is_join_unfinished() {
         return remove_rules(&state);
@@ -126,8 +132,12 @@ struct Watcher<'a> {
     /// The inputs of the last installation, and our rules as the kernel had them afterwards.
     installed: Option<(RuleInputs, Vec<String>)>,
     guard: RuleGuard,
-    /// The traffic that the guard was last given, and when.
-    guarded: Option<(DeclaredTraffic, Instant)>,
+    /// When the kernel has last refused the guard.
+    guard_refused_at: Option<Instant>,
+    instances: InstanceRedirection,
+    /// The last content of the tables of `guard` and `instances`; `None` if the kernel may have something else.
+    tables: Option<(DeclaredTraffic, InstanceCalls)>,
+    outbound_port: u16,
     failing_since: Option<Instant>,
     next_connection_scan: Option<Instant>,
     status: RulesStatus,
@@ -137,6 +147,7 @@ struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     fn new(state: &'a StateDir, proxy: &'a JoinedProxy, user: &'a User) -> Result<Self> {
         let programs = find_programs()?;
+        let ports = default_settings()?.redirect;
         let before_first_join = || RulesStatus { ports: Some(BTreeSet::new()), ..RulesStatus::default() };
         let previous = RulesStatus::read(&state.rules_status_file()).unwrap_or_else(before_first_join);
         Ok(Self {
@@ -145,13 +156,16 @@ impl<'a> Watcher<'a> {
             user,
             changes: KernelChanges::new(programs.0.uses_nftables()),
             programs,
-            sockets: EnvoySockets::new(user.uid.as_raw(), default_settings()?.redirect.inbound.port),
+            sockets: EnvoySockets::new(user.uid.as_raw(), ports.inbound.port),
             wishes: ProxyWishes::default(),
             is_proxy_gone: false,
             kernel: None,
             installed: None,
             guard: RuleGuard::default(),
-            guarded: None,
+            guard_refused_at: None,
+            instances: InstanceRedirection::default(),
+            tables: None,
+            outbound_port: ports.outbound.port,
             failing_since: None,
             next_connection_scan: Some(Instant::now()),
             status: RulesStatus {
@@ -188,7 +202,7 @@ impl<'a> Watcher<'a> {
     }
 
     async fn update(&mut self) -> Result<()> {
-        let has_changed = self.changes.take();
+        let has_changed = self.take_changes();
         let kernel = match self.kernel.take().filter(|_| !has_changed) {
             Some(kernel) => kernel,
             None => KernelRules::read(&self.programs)?,
@@ -213,9 +227,16 @@ impl<'a> Watcher<'a> {
         let is_damaged = self.installed.as_ref().is_some_and(|(_, rules)| *rules != kernel.own);
         let is_current = !is_damaged && self.installed.as_ref().is_some_and(|(installed, _)| *installed == inputs);
         let guarded = inputs.select_guarded(&self.wishes);
+        let calls = self.wishes.describe_calls(self.proxy, self.user, self.outbound_port);
+        let tables = (guarded, calls);
+        // Before the rules, so that no call leaves in plaintext meanwhile. A failure must not keep them from being repaired.
+        let redirected = self.redirect_instances(&tables);
         let applied = if is_current { Ok(kernel) } else { self.apply(inputs) };
+        // A change of another program during an installation cannot be told from those of iptables.
+        let redirected = redirected.and_then(|()| self.redirect_instances(&tables));
         // After the rules, so that a new port or instance loses no SYN.
-        self.update_guard(guarded);
+        self.update_guard(&tables);
+        self.tables = redirected.is_ok().then_some(tables);
         self.kernel = Some(applied?);
         if is_damaged {
             tracing::warn!("another program has changed or deleted the iptables rules of the proxy; they are restored");
@@ -227,19 +248,42 @@ impl<'a> Watcher<'a> {
         let declared = self.installed.as_ref().and_then(|(inputs, _)| inputs.declared.as_ref());
         self.status.open_ports = declared.filter(|_| is_listening).map(|declared| declared.open_ports.clone());
         self.scan_connections();
-        wishes
+        redirected.and(wishes)
+    }
+
+    /// Whether another program may have changed the iptables rules.
+    fn take_changes(&mut self) -> bool {
+        let changes = self.changes.take();
+        if changes.of_nftables {
+            self.instances.forget();
+            self.tables = None;
+        }
+        changes.of_iptables
+    }
+
+    fn redirect_instances(&mut self, tables @ (traffic, calls): &(DeclaredTraffic, InstanceCalls)) -> Result<()> {
+        if self.tables.as_ref() == Some(tables) {
+            return Ok(());
+        }
+        if self.proxy.redirects_declared() {
+            self.changes.add_own(self.instances.update(traffic, calls).context(
+                "could not redirect the calls to instances: load the kernel modules nft_chain_nat and nft_redir, or use --redirect-all",
+            )?);
+        } else if self.installed.is_none() {
+            InstanceRedirection::remove();
+        }
+        Ok(())
     }
 
     /// The guard ends with its process, so a single installation has none.
-    fn update_guard(&mut self, traffic: DeclaredTraffic) {
-        let is_current = self.guarded.as_ref().is_some_and(|(previous, time)| {
-            *previous == traffic && (self.status.guard_problem.is_none() || time.elapsed() < GUARD_RETRY_PAUSE)
-        });
+    fn update_guard(&mut self, tables @ (traffic, calls): &(DeclaredTraffic, InstanceCalls)) {
+        let is_current = self.tables.as_ref() == Some(tables)
+            && self.guard_refused_at.is_none_or(|time| time.elapsed() < GUARD_RETRY_PAUSE);
         if is_current || self.status.watcher.is_none() {
             return;
         }
-        let excluded_ports: Vec<_> = self.proxy.flags.exclude_outbound_ports.iter().map(|port| port.get()).collect();
-        let problem = self.guard.update(&traffic, self.user.uid.as_raw(), &excluded_ports).err().map(|error| {
+        let updated = self.guard.update(traffic, calls).map(|has_committed| self.changes.add_own(has_committed));
+        let problem = updated.err().map(|error| {
             format!(
                 "a firewall that deletes the iptables rules opens the application until their repair; preventing that needs \
                  Linux 5.13 or later with the module nft_socket ({error})"
@@ -248,8 +292,8 @@ impl<'a> Watcher<'a> {
         if let Some(problem) = problem.as_ref().filter(|_| self.status.guard_problem.is_none()) {
             tracing::warn!("{problem}");
         }
+        self.guard_refused_at = problem.is_some().then(Instant::now);
         self.status.guard_problem = problem;
-        self.guarded = Some((traffic, Instant::now()));
     }
 
     /// Installs the rules, and returns what the kernel has then.
@@ -262,7 +306,7 @@ impl<'a> Watcher<'a> {
         let count = rules
             .apply(&self.programs, &settings, &warn)
             .context("could not install the rules for transparent proxying")?;
-        self.changes.take();
+        self.take_changes();
         let kernel = KernelRules::read(&self.programs)?;
         ensure!(kernel.own.len() == count, "another program has changed the rules while they were installed");
         tracing::debug!(rules = count, "installed the iptables rules");

@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow};
+use model::input::document_schema;
 use model::kinds::dataplane::{Networking, TransparentProxying};
 use model::registry::DATAPLANE;
+use model::yaml::{self, BadYaml, Node};
 use model::{Labels, Violations};
 use serde::Deserialize;
 
-use super::lines::find_line;
 use crate::proxy::JoinedProxy;
 
 /// A file whose fields are known and have the right types.
@@ -19,6 +20,8 @@ pub(crate) struct DataplaneFile {
     path: PathBuf,
     #[serde(skip)]
     pub(crate) text: String,
+    #[serde(skip)]
+    node: Node,
     #[serde(rename = "type")]
     kind: Option<String>,
     mesh: Option<String>,
@@ -34,7 +37,7 @@ impl DataplaneFile {
     /// If the file cannot be read, or [`Self::parse`] refuses it.
     pub(crate) fn read(proxy: &JoinedProxy) -> Result<Option<Self>> {
         let Some(path) = &proxy.flags.dataplane_file else { return Ok(None) };
-        let text = std::fs::read_to_string(path);
+        let text = text_files::read(path);
         let text =
             text.with_context(|| format!("--dataplane-file: the user of the proxy cannot read {}", path.display()))?;
         Self::parse(path, text).map(Some)
@@ -43,10 +46,8 @@ impl DataplaneFile {
     /// # Errors
     /// The line of each unknown field, or of the first syntax error or wrong type.
     pub(crate) fn parse(path: &Path, text: String) -> Result<Self> {
-        let locate = |error: serde_saphyr::Error| anyhow!("{}: {}", path.display(), error.without_snippet());
-        let document: serde_json::Value = serde_saphyr::from_str(&text).map_err(locate)?;
-        let parsed = serde_saphyr::from_str(&text).map_err(locate)?;
-        let file = Self { path: path.to_owned(), text, ..parsed };
+        let file = Self::parse_accepted(path, text)?;
+        let document = file.node.to_json(document_schema(DATAPLANE)).map_err(|error| locate(path, &error))?;
         // An empty file may be one that is still being written, and would remove all inbounds.
         let mut violations = model::input::unknown_fields(DATAPLANE, &document);
         if document["networking"].is_null() {
@@ -56,6 +57,20 @@ impl DataplaneFile {
             );
         }
         if violations.is_empty() { Ok(file) } else { Err(file.explain(&violations)) }
+    }
+
+    /// Parses a file with which the proxy has run, even if this release finds it ambiguous.
+    ///
+    /// # Errors
+    /// The line of the first syntax error or wrong type.
+    pub(crate) fn parse_accepted(path: &Path, text: String) -> Result<Self> {
+        let node = yaml::parse(&text).map_err(|error| locate(path, &error))?;
+        let mut document = node.guess_json(document_schema(DATAPLANE));
+        document.get_mut("networking").into_iter().for_each(model::kinds::drop_nulls);
+        let parsed: Option<Self> = serde_path_to_error::deserialize(document).map_err(|error| {
+            locate(path, &BadYaml::new(node.find_line(&error.path().to_string()), error.to_string()))
+        })?;
+        Ok(Self { path: path.to_owned(), text, node, ..parsed.unwrap_or_default() })
     }
 
     /// Finds the fields that contradict what `join` decides.
@@ -107,9 +122,13 @@ impl DataplaneFile {
     /// An error with one line for each violation, in the form `PATH:LINE: FIELD: MESSAGE`.
     pub(super) fn explain(&self, violations: &Violations) -> anyhow::Error {
         let lines = violations.0.iter().map(|violation| {
-            let line = find_line(&self.text, &violation.field);
+            let line = self.node.find_line(&violation.field);
             format!("{}:{line}: {}: {}", self.path.display(), violation.field, violation.message)
         });
         anyhow!(lines.collect::<Vec<_>>().join("\n"))
     }
+}
+
+fn locate(path: &Path, error: &BadYaml) -> anyhow::Error {
+    anyhow!("{}:{}: {}", path.display(), error.line, error.message)
 }

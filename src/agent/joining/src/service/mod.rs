@@ -2,7 +2,6 @@
 
 mod description;
 mod file;
-mod lines;
 #[cfg(test)]
 mod tests;
 

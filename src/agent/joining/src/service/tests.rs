@@ -116,8 +116,11 @@ fn an_error_in_a_file_names_its_line() {
             file("serviceProbe: {tcp: {}, http: {}}"),
             "db.yaml:7: networking.inbound[1].serviceProbe: must have only one",
         ),
-        (file("servicePort: many"), "line 7"),
-        (file("name: [a"), "line "),
+        (file("servicePort: many"), "db.yaml:7: networking.inbound[1].servicePort: "),
+        (file("servicePort: 0443"), "db.yaml:7: servicePort: 0443 could be octal: write 443"),
+        (file("servicePort:"), "db.yaml:7: networking.inbound[1].servicePort: has no value"),
+        (file("port: 3"), "db.yaml:7: duplicate key \"port\", which is in line 6 too"),
+        (file("name: [a"), "db.yaml:7: "),
         (file("").replace("version", "app"), "db.yaml:2: labels[\"app\"]: the join token does not allow"),
         (file("") + "name: other", "db.yaml:8: name: must be \"vm-1\" or left out"),
         ("labels: {}".to_owned(), "db.yaml:1: networking: must be defined"),
@@ -125,6 +128,14 @@ fn an_error_in_a_file_names_its_line() {
         let found = build_from_file(&text).unwrap_err().to_string();
         assert!(found.contains(error), "{text}: {found}");
     }
+}
+
+#[test]
+fn a_file_that_an_earlier_release_accepted_keeps_its_meaning() {
+    let text = "labels: {version: 1.10}\nnetworking:\n  outbound:\n  inbound:\n  - port: 0443\n    servicePort:\n";
+    assert!(DataplaneFile::parse(Path::new("db.yaml"), text.to_owned()).is_err());
+    let file = DataplaneFile::parse_accepted(Path::new("db.yaml"), text.to_owned()).unwrap();
+    assert_eq!((json!(file.labels), file.networking.inbound[0].port), (json!({"version": "1.10"}), 443));
 }
 
 #[test]

@@ -32,6 +32,7 @@ impl Default for Config {
 /// A workload that tells metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Application {
+    pub(super) name: Option<String>,
     #[serde(default)]
     pub(super) path: String,
     pub(super) port: u16,

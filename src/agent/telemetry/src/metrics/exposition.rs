@@ -286,7 +286,7 @@ pub(super) fn number(value: f64) -> String {
     format!("{value}")
 }
 
-/// The text of a metric is copied for each of its scopes and parts, so it is cut.
+/// The text of a metric is copied for each of its parts in an export, so it is cut.
 fn short_help(help: &str) -> String {
     const LEN_MAX: usize = 1024;
     // Half of an escape sequence would be invalid.

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use cases::{Tally, family_dir};
-use serde_json::Value;
 
 use super::clusters;
 use super::exposition::{parse, write};
@@ -34,7 +33,7 @@ fn merged(dir: &Path, case: &str) -> Result<(), String> {
 
 fn selected(dir: &Path, case: &str) -> Result<(), String> {
     let families = parse(&read(&dir.join(format!("{case}.in")))).map_err(|e| e.to_string())?;
-    let policy: Value = serde_saphyr::from_str(&read(&dir.join(format!("{case}.yaml")))).map_err(|e| e.to_string())?;
+    let policy = model::yaml::read(&read(&dir.join(format!("{case}.yaml")))).map_err(|e| e.to_string())?;
     let spec = policy.get("spec").unwrap_or(&policy);
     let sidecar = serde_json::from_value(spec["default"]["sidecar"].clone()).map_err(|e| e.to_string())?;
     compare(&write(&Selection::from_sidecar(&sidecar).apply(families)), &read(&dir.join(format!("{case}.golden"))))

@@ -4,11 +4,11 @@
 
 mod clusters;
 mod config;
-mod conversion;
 mod exposition;
 pub(crate) mod hijacker;
 #[cfg(test)]
 mod kuma_cases;
+mod merge;
 mod openmetrics;
 mod own;
 mod profile;

@@ -1,11 +1,8 @@
 //! The metrics of kuma-dp itself.
 
-use std::collections::BTreeMap;
-
 use anyhow::Result;
 use metric_catalog::{MetricRegistry, MetricSource};
 
-use super::conversion::add_labels;
 use super::exposition::{self, Family};
 
 /// The prefix of the exported names.
@@ -24,14 +21,15 @@ impl OwnMetrics {
         Ok(Self(MetricRegistry::install(MetricSource::Agent)?))
     }
 
-    /// The current values, with the labels of the proxy.
-    pub(super) fn families(&self, extra_labels: &BTreeMap<String, String>) -> Vec<Family> {
-        let mut families = exposition::parse(&self.0.scrape().render(&[])).unwrap_or_default();
+    /// The current values. `applications` are their names, and whether they have just answered.
+    pub(super) fn families(&self, applications: &[(String, bool)]) -> Vec<Family> {
+        let mut scrape = self.0.scrape();
+        applications.iter().for_each(|(name, is_up)| scrape.sample("application_up", &[name], (*is_up).into()));
+        let mut families = exposition::parse(&scrape.render(&[])).unwrap_or_default();
         for family in &mut families {
             family.name.insert_str(0, PREFIX);
             for sample in &mut family.samples {
                 sample.name.insert_str(0, PREFIX);
-                add_labels(sample, extra_labels);
             }
         }
         families

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use envoy_process::AdminClient;
+use futures::future::join_all;
 use http::header::{self, CONTENT_TYPE};
 use machine::is_ipv6;
 use tokio::sync::watch;
@@ -12,8 +13,8 @@ use tokio::task::JoinHandle;
 
 use super::clusters;
 use super::config::{Application, Config, SharedConfig};
-use super::conversion::convert;
 use super::exposition::{self, Family};
+use super::merge::{add_labels, join_families};
 use super::openmetrics;
 use super::own::OwnMetrics;
 
@@ -23,6 +24,8 @@ const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const WORKLOAD_MAX: Limits = Limits { bytes: 32 << 20, lines: 200_000, labels: 1_000_000 };
 /// The formats that workloads may answer in; the older one first, as it needs no rewriting.
 const FORMATS: &str = "text/plain;version=0.0.4;q=0.9,application/openmetrics-text;version=1.0.0;q=0.8,*/*;q=0.1";
+/// The label that tells the applications of a proxy apart.
+const APPLICATION: &str = "kuma_application";
 /// Envoy reports these labels as empty where they do not apply, because it starts much faster then (`feature-drop-empty-tags`).
 const OPTIONAL_TAGS: [&str; 2] = ["listener", "worker"];
 
@@ -34,7 +37,6 @@ pub(crate) struct Scraper {
     /// Where workloads without an address of their own are.
     address: String,
     config: SharedConfig,
-    version: String,
     own: Option<OwnMetrics>,
 }
 
@@ -49,7 +51,6 @@ impl Scraper {
         address: &str,
         is_redirected: bool,
         config: SharedConfig,
-        version: &str,
     ) -> Result<Self> {
         let mut builder = machine::http::client_builder().timeout(TARGET_TIMEOUT);
         if is_redirected {
@@ -57,8 +58,7 @@ impl Scraper {
         }
         let applications = builder.build().context("could not make an HTTP client for metrics")?;
         let address = address.to_owned();
-        let version = version.to_owned();
-        Ok(Self { envoy, applications, address, config, version, own: None })
+        Ok(Self { envoy, applications, address, config, own: None })
     }
 
     /// Exports the metrics of kuma-dp too.
@@ -82,29 +82,30 @@ impl Scraper {
         let envoy = async {
             let unused = if config.include_unused { "" } else { "&usedonly=" };
             let path = format!("/stats?format=prometheus&text_readouts={unused}");
-            config.selection.apply(told("Envoy", self.scrape_envoy(&path).await))
+            config.selection.apply(log_failure("Envoy", self.scrape_envoy(&path).await).unwrap_or_default())
         };
         // All are asked at once: one that is slow must not use up the time of the others.
-        let asked: Vec<_> = config.applications.iter().map(|application| self.ask(self.url(application))).collect();
-        let applications = async {
-            let mut families = Vec::new();
-            for told in asked {
-                families.extend(told.await.unwrap_or_default());
-            }
-            families
-        };
-        let (mut families, envoy) = tokio::join!(applications, envoy);
-        families.extend(envoy);
-        let mut told = convert(families, &config.extra_labels, &self.version);
-        told.extend(self.own.iter().flat_map(|own| own.families(&config.extra_labels)));
-        told
+        let asked = join_all(config.applications.iter().map(|application| self.ask(application)));
+        let (answers, envoy) = tokio::join!(asked, envoy);
+        let mut families = Vec::new();
+        let mut results = Vec::new();
+        for (name, answer) in name_applications(&config.applications).into_iter().zip(answers) {
+            let answer = answer.ok().flatten();
+            results.push((name.clone(), answer.is_some()));
+            let mut own = answer.unwrap_or_default();
+            add_labels(&mut own, &[(APPLICATION.to_owned(), name)].into());
+            families.extend(own);
+        }
+        families.extend(envoy.into_iter().chain(self.own.iter().flat_map(|own| own.families(&results))));
+        add_labels(&mut families, &config.extra_labels);
+        join_families(families)
     }
 
     /// Envoy's metrics as it tells them, with the clones of clusters joined.
     pub(super) async fn scrape_proxy(&self, query: &str) -> String {
         let given = if query.is_empty() { String::new() } else { format!("{query}&") };
         let path = format!("/stats?{given}format=prometheus&text_readouts=");
-        let mut families = told("Envoy", self.scrape_envoy(&path).await);
+        let mut families = log_failure("Envoy", self.scrape_envoy(&path).await).unwrap_or_default();
         clusters::merge(&mut families);
         exposition::write(&families)
     }
@@ -119,21 +120,34 @@ impl Scraper {
         Ok(families)
     }
 
-    /// Asks a workload in a task of its own.
-    fn ask(&self, url: String) -> JoinHandle<Vec<Family>> {
-        let request = self.applications.get(&url).header(header::ACCEPT, FORMATS).send();
+    /// Asks a workload in a task of its own. One without an address may listen on that of the proxy, or only on loopback.
+    fn ask(&self, application: &Application) -> JoinHandle<Option<Vec<Family>>> {
+        let build_url = |address: &str| {
+            let host = if is_ipv6(address) { format!("[{address}]") } else { address.to_owned() };
+            format!("http://{host}:{}/{}", application.port, application.path.trim_start_matches('/'))
+        };
+        let has_address = !application.address.is_empty();
+        let url = build_url(if has_address { &application.address } else { &self.address });
+        let on_loopback = (!has_address).then(|| build_url(if is_ipv6(&self.address) { "::1" } else { "127.0.0.1" }));
+        let client = self.applications.clone();
         tokio::spawn(async move {
-            let answered = async { families(request.await?, WORKLOAD_MAX).await };
-            told(&url, answered.await)
+            let get = |url: &str| client.get(url).header(header::ACCEPT, FORMATS).send();
+            let answer = match (get(&url).await, on_loopback) {
+                (Err(error), Some(other)) if !error.is_timeout() => get(&other).await.or(Err(error)),
+                (answer, _) => answer,
+            };
+            log_failure(&url, async { families(answer?, WORKLOAD_MAX).await }.await)
         })
     }
+}
 
-    fn url(&self, application: &Application) -> String {
-        let address = if application.address.is_empty() { &self.address } else { &application.address };
-        let host = if is_ipv6(address) { format!("[{address}]") } else { address.clone() };
-        let path = application.path.trim_start_matches('/');
-        format!("http://{host}:{}/{path}", application.port)
-    }
+/// A different name for each: its own, or else its address, port and path.
+fn name_applications(applications: &[Application]) -> Vec<String> {
+    let name = |Application { name, address, port, path }: &Application| {
+        let is_unique = applications.iter().filter(|other| other.name == *name).count() == 1;
+        name.clone().filter(|name| is_unique && !name.is_empty()).unwrap_or_else(|| format!("{address}:{port}{path}"))
+    };
+    applications.iter().map(name).collect()
 }
 
 /// How much of an answer is read.
@@ -186,16 +200,15 @@ async fn families(mut answer: reqwest::Response, limits: Limits) -> Result<Vec<F
     Ok(exposition::parse(&text)?)
 }
 
-/// The metrics of a target. If its scrape has failed, that is logged, and there are none.
-fn told(target: &str, outcome: Result<Vec<Family>>) -> Vec<Family> {
-    outcome.unwrap_or_else(|error| {
+fn log_failure(target: &str, outcome: Result<Vec<Family>>) -> Option<Vec<Family>> {
+    let log = |error: &anyhow::Error| {
         tracing::info!(
             target = target,
             error = format!("{error:#}"),
             "could not scrape a target, so its metrics are left out"
         );
-        Vec::new()
-    })
+    };
+    outcome.inspect_err(log).ok()
 }
 
 impl Config {

@@ -13,8 +13,8 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio_util::sync::CancellationToken;
 
 use super::config::Config;
-use super::conversion::convert;
 use super::exposition::{number, parse, write};
+use super::merge::{add_labels, join_families};
 use super::profile::{Selection, Sidecar};
 use super::scrape::WORKLOAD_MAX;
 use super::{OwnMetrics, Scraper, clusters, hijacker};
@@ -108,21 +108,38 @@ fn clones_of_a_cluster_are_one() {
 }
 
 #[test]
-fn summaries_become_gauges_and_counters() {
-    let scraped = parse(
-        "# TYPE s summary\ns{quantile=\"0.5\"} 2\ns_sum 7\ns_count 3\n\
-         # TYPE o gauge\no{otel_scope_name=\"lib\"} 1\nuntyped 1\n",
-    )
-    .unwrap();
-    let labels = BTreeMap::from([("kuma.workload".to_owned(), "web".to_owned())]);
-    let scope = "otel_scope_name=\"kuma\",otel_scope_version=\"3\",kuma_workload=\"web\"";
-    assert_eq!(
-        write(&convert(scraped, &labels, "3")),
-        format!(
-            "# TYPE s gauge\ns{{quantile=\"0.5\",{scope}}} 2\n# TYPE s_count counter\ns_count{{{scope}}} 3\n\
-             # TYPE s_sum counter\ns_sum{{{scope}}} 7\n# TYPE o gauge\no{{otel_scope_name=\"lib\",kuma_workload=\"web\"}} 1\n"
+fn the_metrics_of_applications_pass_unchanged_with_added_labels() {
+    let first = "# TYPE s summary
+s{quantile=\"0.5\"} 2
+s_sum 7
+s_count 3
+# TYPE o gauge
+o{kuma_workload=\"own\"} 1
+u 1
+";
+    let mut scraped = [
+        parse(first).unwrap(),
+        parse(
+            "# TYPE o counter
+o 2
+",
         )
-    );
+        .unwrap(),
+    ]
+    .concat();
+    add_labels(&mut scraped, &BTreeMap::from([("kuma.workload".to_owned(), "web".to_owned())]));
+    let expected = "# TYPE s summary
+s{quantile=\"0.5\",L} 2
+s_sum{L} 7
+s_count{L} 3
+\
+        # TYPE o untyped
+o{kuma_workload=\"own\"} 1
+o{L} 2
+# TYPE u untyped
+u{L} 1
+";
+    assert_eq!(write(&join_families(scraped)), expected.replace('L', "kuma_workload=\"web\""));
 }
 
 /// Workloads: one that tells its metrics in the older format, one in OpenMetrics alone, and some that tell too much.
@@ -162,7 +179,7 @@ async fn envoy_and_workloads_are_told_together() {
     tokio::spawn(target(workload));
 
     let document = json!({"observability": {"metrics": {
-        "applications": [{"path": "app/metrics", "port": port, "address": ""}, {"path": "/none", "port": port},
+        "applications": [{"name": "shop", "path": "app/metrics", "port": port, "address": ""}, {"path": "/none", "port": port},
             {"path": "/open", "port": port}, {"path": "/long", "port": port}, {"path": "/lines", "port": port},
             {"path": "/labels", "port": port}],
         "backends": null, "extraLabels": {"mesh": "default"}}}});
@@ -171,7 +188,7 @@ async fn envoy_and_workloads_are_told_together() {
     let client = AdminClient::new(&address, std::time::Duration::from_secs(20)).unwrap();
     let (own, _guard) = OwnMetrics::for_this_thread();
     metrics::counter!("dns_queries_refused_total").increment(3);
-    let scraper = Scraper::new(Some(client), "127.0.0.1", false, config, "3.0.0").unwrap();
+    let scraper = Scraper::new(Some(client), "127.0.0.9", false, config).unwrap();
     let scraper = Arc::new(scraper.with_own(own));
 
     let socket = dir.path().join("hijacker.sock");
@@ -187,14 +204,26 @@ async fn envoy_and_workloads_are_told_together() {
     let answer = test_support::until("the socket answers", scrape, |_| true).await.unwrap();
     assert!(answer.headers()["content-type"].to_str().unwrap().starts_with("text/plain; version=0.0.4"));
     let text = answer.text().await.unwrap();
-    assert!(text.contains("app_requests{otel_scope_name=\"kuma\",otel_scope_version=\"3.0.0\",mesh=\"default\"} 5\n"));
-    assert!(
-        text.contains(
-            "open_requests_total{otel_scope_name=\"kuma\",otel_scope_version=\"3.0.0\",mesh=\"default\"} 7\n"
-        )
-    );
+    for line in [
+        "app_requests{kuma_application=\"shop\",mesh=\"default\"} 5
+"
+        .to_owned(),
+        format!(
+            "open_requests_total{{kuma_application=\":{port}/open\",mesh=\"default\"}} 7
+"
+        ),
+        "kuma_dp_application_up{kuma_application=\"shop\",mesh=\"default\"} 1
+"
+        .to_owned(),
+        format!(
+            "kuma_dp_application_up{{kuma_application=\":{port}/long\",mesh=\"default\"}} 0
+"
+        ),
+    ] {
+        assert!(text.contains(&line), "{line}: {text}");
+    }
     assert!(text.contains("envoy_cluster_upstream_rq{envoy_cluster_name=\"web\""), "{text}");
-    for left_out in ["system_ads", "long", "lines{", "labels", "listener=", "worker="] {
+    for left_out in ["system_ads", "long{", "lines{", "labels{", "listener=", "worker="] {
         assert!(!text.contains(left_out), "{left_out}: {text}");
     }
     assert!(text.contains("kuma_dp_dns_queries_refused_total{mesh=\"default\"} 3\n"), "{text}");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::grpc::Failure;
+use super::grpc::{Code, Failure};
 
 const BACKLOG_BYTES: usize = 32 << 20;
 
@@ -31,7 +31,7 @@ impl Backlog {
     /// If there is no room for it.
     pub(super) fn add(&self, message: Bytes) -> Result<Bytes, Failure> {
         let room = Arc::clone(&self.0).try_acquire_many_owned(u32::try_from(message.len()).unwrap_or(u32::MAX));
-        let room = room.map_err(|_| Failure::unavailable("the collector is too slow"))?;
+        let room = room.map_err(|_| Failure::new(Code::Unavailable, "the collector is too slow"))?;
         Ok(Bytes::from_owner(Counted { message, _room: room }))
     }
 }

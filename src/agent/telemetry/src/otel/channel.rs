@@ -1,200 +1,87 @@
-//! A way to a collector: gRPC over one connection that is made again when it is lost, or HTTP.
+//! Sends messages to a collector, and repeats them.
 
-use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use background::Backoff;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http2::{SendRequest, handshake};
-use hyper::rt::Executor;
-use hyper_util::rt::TokioIo;
-use machine::grpc::unframe;
-use tokio::net::{TcpStream, UnixStream};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::time::Instant;
 
 use super::backlog::Backlog;
+use super::client::CollectorClient;
 use super::config::{Backend, Signal};
-use super::grpc::{self, Body, Failure};
+use super::environment::OtelEnvironment;
+use super::grpc::{Code, Failure};
+use super::target::{Target, TargetError};
+use crate::{LossReporter, MeshReceivers};
 
-/// How long a collector may take.
-const TIMEOUT: Duration = Duration::from_secs(30);
-/// How much a collector may answer, in bytes. It has little to say.
-const ANSWER_LEN_MAX: usize = 64 * 1024;
-/// How much of a collector's complaint is passed on, in bytes.
-const COMPLAINT_LEN_MAX: usize = 1024;
+/// How long a message is repeated at most.
+pub(super) const RETRY_TIME: Duration = Duration::from_secs(30);
+const RETRIES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(8)).with_jitter(0.5, 1.0);
 
-/// A way to a collector.
-#[derive(Debug)]
-pub(super) struct Channel {
-    way: Way,
-    backlog: Backlog,
+/// What the channels of a proxy share.
+pub(crate) struct Outlets {
+    pub(crate) environment: OtelEnvironment,
+    pub(crate) receivers: MeshReceivers,
+    pub(crate) losses: LossReporter,
 }
 
-#[derive(Debug)]
-enum Way {
-    /// gRPC.
-    Grpc(Connection),
-    /// Protobuf in the body of a POST.
-    Http(reqwest::Client, Box<Backend>),
+/// A way to a collector.
+pub(super) struct Channel {
+    name: String,
+    /// In the order of [`Signal::ALL`].
+    clients: [Result<CollectorClient, TargetError>; 3],
+    backlog: Backlog,
+    losses: LossReporter,
 }
 
 impl Channel {
-    fn new(way: Way) -> Self {
-        Self { way, backlog: Backlog::default() }
-    }
-
     /// The way to the collector of a backend.
-    pub(super) fn to(backend: &Backend) -> reqwest::Result<Self> {
-        if !backend.use_http {
-            return Ok(Self::new(Way::Grpc(Connection::new(Target::Tcp(backend.address())))));
-        }
-        let client = machine::http::client_builder().timeout(TIMEOUT).build()?;
-        Ok(Self::new(Way::Http(client, Box::new(backend.clone()))))
+    pub(super) fn to(backend: &Backend, outlets: &Outlets) -> Self {
+        Self::new(backend, outlets, |signal| Target::new(backend, signal, &outlets.environment))
     }
 
-    /// The way to a listener of Envoy that leads to a collector.
-    pub(super) fn to_socket(path: &str) -> Self {
-        Self::new(Way::Grpc(Connection::new(Target::Unix(path.into()))))
+    /// The way to a listener of Envoy that leads to a collector of metrics.
+    pub(super) fn to_socket(path: &str, outlets: &Outlets) -> Self {
+        let backend = Backend::for_metrics(path);
+        Self::new(&backend, outlets, |signal| {
+            Ok(Target { socket: Some(path.into()), ..Target::new(&backend, signal, &OtelEnvironment::default())? })
+        })
     }
 
-    /// Sends a framed message; the collector's answer.
-    pub(super) async fn send(&self, signal: Signal, framed: Bytes) -> Result<Response<Body>, Failure> {
-        let framed = self.backlog.add(framed)?;
-        match &self.way {
-            Way::Grpc(connection) => {
-                let sent = tokio::time::timeout(TIMEOUT, connection.send(signal.method(), framed)).await;
-                // The message may stay in the queue of the connection.
-                sent.inspect_err(|_| connection.close())
-                    .map_err(|_| Failure::unavailable("the collector did not answer in time"))?
-            }
-            Way::Http(client, backend) => {
-                let message = unframe(&framed)?;
-                let request = client.post(backend.url(signal)).body(message);
-                let request = request.header(header::CONTENT_TYPE, "application/x-protobuf");
-                let mut answer = request.send().await.map_err(Failure::unavailable)?;
-                let status = answer.status();
-                if status.is_success() {
-                    return Ok(grpc::done());
-                }
-                let complaint = beginning(&mut answer).await;
-                let separator = if complaint.is_empty() { "" } else { ": " };
-                let code = status.as_u16();
-                Err(Failure::unavailable(format!("collector returned status {code}{separator}{complaint}")))
-            }
+    fn new(backend: &Backend, outlets: &Outlets, find_target: impl Fn(Signal) -> Result<Target, TargetError>) -> Self {
+        let build_client = |signal| Ok(CollectorClient::new(find_target(signal)?, outlets.receivers.clone()));
+        Self {
+            name: backend.name.clone(),
+            clients: Signal::ALL.map(build_client),
+            backlog: Backlog::default(),
+            losses: outlets.losses.for_receiver(),
         }
     }
-}
 
-/// The beginning of an answer. The rest is not read.
-async fn beginning(answer: &mut reqwest::Response) -> String {
-    let mut read = Vec::new();
-    while read.len() < COMPLAINT_LEN_MAX
-        && let Ok(Some(piece)) = answer.chunk().await
-    {
-        read.extend_from_slice(&piece);
-    }
-    read.truncate(COMPLAINT_LEN_MAX);
-    String::from_utf8_lossy(&read).into_owned()
-}
-
-/// The destination of a connection.
-#[derive(Debug)]
-enum Target {
-    Tcp(String),
-    Unix(PathBuf),
-}
-
-/// An HTTP/2 connection, made when it is needed.
-#[derive(Debug)]
-pub(super) struct Connection {
-    target: Target,
-    open: Mutex<Option<Open>>,
-}
-
-/// The connection is closed when the guard is dropped.
-type Open = (SendRequest<Full<Bytes>>, DropGuard);
-
-/// Runs the tasks of a connection until it is closed.
-#[derive(Clone)]
-struct Tasks(CancellationToken);
-
-impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
-    fn execute(&self, task: F) {
-        tokio::spawn(self.0.clone().run_until_cancelled_owned(task));
-    }
-}
-
-impl Connection {
-    fn new(target: Target) -> Self {
-        Self { target, open: Mutex::default() }
+    /// Sends a message, and repeats it for `retry_time` if the collector allows that. A loss is counted and reported.
+    pub(super) async fn deliver(&self, signal: Signal, message: Bytes, retry_time: Duration) -> Result<(), Failure> {
+        let sent = self.send_repeatedly(signal, message, retry_time).await;
+        sent.inspect_err(|failure| self.report_loss(signal, failure))
     }
 
-    async fn send(&self, method: &str, framed: Bytes) -> Result<Response<Body>, Failure> {
-        let mut sender = self.sender().await?;
-        sender.ready().await.map_err(Failure::unavailable)?;
-        let authority = match &self.target {
-            Target::Tcp(address) => address,
-            Target::Unix(_) => "localhost",
-        };
-        let mut request = Request::post(format!("http://{authority}{method}"))
-            .body(Full::new(framed))
-            .map_err(Failure::unavailable)?;
-        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        request.headers_mut().insert(header::TE, HeaderValue::from_static("trailers"));
-        let (head, body) = sender.send_request(request).await.map_err(Failure::unavailable)?.into_parts();
-        let mut trailers = None;
-        let body = body.map_frame(|frame| {
-            trailers = frame.trailers_ref().cloned();
-            frame
-        });
-        let body = server::http::read_body(body, ANSWER_LEN_MAX).await.map_err(Failure::unavailable)?;
-        Ok(grpc::answer(body, trailers.unwrap_or_else(|| status_of(&head.headers))))
+    pub(super) fn report_loss(&self, signal: Signal, failure: &Failure) {
+        metrics::counter!("telemetry_exports_dropped_total", "signal" => signal.name()).increment(1);
+        // Metrics come at an interval, so the log needs no limit for them.
+        let losses = if signal == Signal::Metrics { &self.losses.for_receiver() } else { &self.losses };
+        losses.add(&format!("{} for the collector {}", signal.name(), self.name), &failure.message);
     }
 
-    async fn sender(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
-        let usable =
-            |open: &Option<Open>| open.as_ref().map(|(sender, _)| sender.clone()).filter(|sender| !sender.is_closed());
-        if let Some(sender) = usable(&self.open()) {
-            return Ok(sender);
+    async fn send_repeatedly(&self, signal: Signal, message: Bytes, retry_time: Duration) -> Result<(), Failure> {
+        let client = self.clients[signal as usize].as_ref();
+        let client = client.map_err(|why| Failure::new(Code::FailedPrecondition, why.to_string()))?;
+        let message = self.backlog.add(client.encode(message))?;
+        let started = Instant::now();
+        let mut backoff = RETRIES;
+        loop {
+            let Err(failure) = client.send(message.clone()).await else { return Ok(()) };
+            let pause = failure.retry_after.map(|asked| asked.max(backoff.next_pause()));
+            let in_time = pause.filter(|pause| *pause < retry_time.saturating_sub(started.elapsed()));
+            tokio::time::sleep(in_time.ok_or(failure)?).await;
         }
-        let new = match &self.target {
-            Target::Tcp(address) => connected(TcpStream::connect(address).await).await?,
-            Target::Unix(path) => connected(UnixStream::connect(path).await).await?,
-        };
-        // Another message may have opened one meanwhile.
-        let mut open = self.open();
-        Ok(usable(&open).unwrap_or_else(|| open.insert(new).0.clone()))
     }
-
-    fn close(&self) {
-        *self.open() = None;
-    }
-
-    fn open(&self) -> MutexGuard<'_, Option<Open>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-async fn connected<S>(stream: std::io::Result<S>) -> Result<Open, Failure>
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-{
-    let stream = TokioIo::new(stream.map_err(Failure::unavailable)?);
-    let tasks = Tasks(CancellationToken::new());
-    let guard = tasks.0.clone().drop_guard();
-    let (sender, connection) = handshake(tasks.clone(), stream).await.map_err(Failure::unavailable)?;
-    tasks.execute(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "the connection to the collector ended");
-        }
-    });
-    Ok((sender, guard))
-}
-
-/// The status of an answer that has no trailers.
-fn status_of(headers: &HeaderMap) -> HeaderMap {
-    let named = [grpc::STATUS, grpc::MESSAGE].into_iter();
-    named.filter_map(|name| Some((name.clone(), headers.get(&name)?.clone()))).collect()
 }

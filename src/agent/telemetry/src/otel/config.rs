@@ -1,20 +1,18 @@
 //! Where telemetry goes, as the control plane says it under `/otel`.
 
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dynamic_config::DocumentHandler;
 use model::kinds::duration::GoDuration;
+use model::kinds::mesh_open_telemetry_backend::{Env, EnvMode, EnvPrecedence};
 use serde::Deserialize;
 use tokio::sync::watch;
 
 /// How often metrics are sent when nothing is said.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-/// Reasons why metrics are not sent, though other signals are.
-const AMBIGUOUS: &str = "MultipleBackendsForSignal";
-/// Reasons that leave the explicit configuration in force.
-const SOFT: [&str; 3] = ["EnvDisabledByPolicy", "SignalOverridesDisallowed", AMBIGUOUS];
 
 /// A kind of telemetry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +58,7 @@ pub(super) struct Backend {
     #[serde(rename = "useHTTPS")]
     pub(super) use_https: bool,
     pub(super) path: String,
+    env_policy: Env,
     traces: Option<SignalPlan>,
     logs: Option<SignalPlan>,
     metrics: Option<SignalPlan>,
@@ -70,9 +69,18 @@ pub(super) struct Backend {
 #[serde(rename_all = "camelCase", default)]
 struct SignalPlan {
     enabled: bool,
-    missing_fields: Vec<String>,
-    blocked_reasons: Vec<String>,
+    blocked_reasons: Vec<BlockedReason>,
     refresh_interval: Option<GoDuration>,
+}
+
+/// Why the variables of `kuma-dp` do not count for a signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+enum BlockedReason {
+    RequiredEnvMissing,
+    SignalOverridesDisallowed,
+    /// The backend forbids them, or several backends take the signal. Their credentials are for one of them at most.
+    #[serde(other)]
+    Ignored,
 }
 
 impl Backend {
@@ -84,40 +92,53 @@ impl Backend {
         }
     }
 
-    /// Why a signal is not passed on; `None` when it is.
-    pub(super) fn refusal(&self, signal: Signal) -> Option<String> {
-        let plan = self.plan(signal).filter(|plan| plan.enabled);
-        let Some(plan) = plan else { return Some("signal is not enabled".to_owned()) };
-        let is_hard = |reason: &&String| !SOFT.contains(&reason.as_str());
-        let hard: Vec<_> = plan.blocked_reasons.iter().filter(is_hard).cloned().collect();
-        let reasons = if hard.is_empty() && !plan.missing_fields.is_empty() { &plan.missing_fields } else { &hard };
-        (!reasons.is_empty()).then(|| format!("blocked: {}", reasons.join(", ")))
+    /// The backend for a listener of Envoy that leads to a collector of metrics.
+    pub(super) fn for_metrics(name: &str) -> Self {
+        let metrics = Some(SignalPlan { enabled: true, ..SignalPlan::default() });
+        Self { name: name.to_owned(), endpoint: "localhost:80".to_owned(), metrics, ..Self::default() }
+    }
+
+    pub(super) fn takes(&self, signal: Signal) -> bool {
+        self.plan(signal).is_some_and(|plan| plan.enabled)
+    }
+
+    /// Whether it requires variables for the signal, and `kuma-dp` has none.
+    pub(super) fn lacks_variables(&self, signal: Signal) -> bool {
+        self.is_blocked(signal, BlockedReason::RequiredEnvMissing)
+    }
+
+    fn is_blocked(&self, signal: Signal, reason: BlockedReason) -> bool {
+        self.plan(signal).is_some_and(|plan| plan.blocked_reasons.contains(&reason))
+    }
+
+    /// The variables that count for a signal, with the stronger ones first. `None` stands for those of all signals.
+    pub(super) fn list_variable_scopes(&self, signal: Signal) -> Vec<Option<Signal>> {
+        if self.env_policy.mode == Some(EnvMode::Disabled) || self.is_blocked(signal, BlockedReason::Ignored) {
+            Vec::new()
+        } else if self.is_blocked(signal, BlockedReason::SignalOverridesDisallowed) {
+            vec![None]
+        } else {
+            vec![Some(signal), None]
+        }
+    }
+
+    /// Whether its own address and protocol count, even if variables name others.
+    pub(super) fn overrides_variables(&self) -> bool {
+        self.env_policy.precedence == Some(EnvPrecedence::ExplicitFirst)
     }
 
     /// How often metrics are sent; `None` when they are not.
     pub(super) fn metrics_interval(&self) -> Option<Duration> {
-        if self.refusal(Signal::Metrics).is_some() {
-            return None;
-        }
-        let plan = self.metrics.as_ref()?;
-        let is_ambiguous = plan.blocked_reasons.iter().any(|reason| reason == AMBIGUOUS);
-        let interval = plan.refresh_interval.map_or(REFRESH_INTERVAL, GoDuration::to_std);
-        (!is_ambiguous).then_some(interval)
+        let plan = self.metrics.as_ref().filter(|plan| plan.enabled)?;
+        Some(plan.refresh_interval.map_or(REFRESH_INTERVAL, GoDuration::to_std))
     }
 
-    /// The collector's address.
+    /// The `host:port` of the collector, as in a URL.
     pub(super) fn address(&self) -> String {
-        if self.endpoint.starts_with(':') {
-            let host = std::env::var("HOST_IP").unwrap_or_else(|_| "127.0.0.1".to_owned());
-            return format!("{host}{}", self.endpoint);
-        }
-        self.endpoint.clone()
-    }
-
-    /// The URL of a signal at a collector that speaks HTTP.
-    pub(super) fn url(&self, signal: Signal) -> String {
-        let scheme = if self.use_https { "https" } else { "http" };
-        format!("{scheme}://{}{}/v1/{}", self.address(), self.path.trim_end_matches('/'), signal.name())
+        let (host, port) = self.endpoint.rsplit_once(':').unwrap_or((&self.endpoint, ""));
+        let node = || std::env::var("HOST_IP").unwrap_or_else(|_| "127.0.0.1".to_owned());
+        let host = if host.is_empty() { node() } else { host.to_owned() };
+        if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 }
 

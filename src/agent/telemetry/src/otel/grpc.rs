@@ -1,5 +1,7 @@
 //! The little of gRPC that a pipe needs: answers that carry a status.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::combinators::BoxBody;
@@ -22,15 +24,17 @@ pub(crate) enum Code {
 pub(crate) struct Failure {
     pub(super) code: Code,
     pub(super) message: String,
+    /// The shortest pause before the request may be repeated; `None` if it may not.
+    pub(super) retry_after: Option<Duration>,
 }
 
 impl Failure {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), retry_after: None }
     }
 
     pub(super) fn unavailable(why: impl std::fmt::Display) -> Self {
-        Self::new(Code::Unavailable, why.to_string())
+        Self { retry_after: Some(Duration::ZERO), ..Self::new(Code::Unavailable, why.to_string()) }
     }
 }
 

@@ -3,13 +3,18 @@
 
 mod backlog;
 mod channel;
+mod client;
 mod config;
+mod environment;
 mod export;
 mod grpc;
 mod pipe;
+mod refusals;
+mod target;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use channel::Outlets;
 pub(crate) use config::{OtelHandler, SharedPlan};
-
+pub use environment::OtelEnvironment;
 pub(crate) use pipe::run;

@@ -7,8 +7,6 @@ use control_plane_client::bootstrap::Bootstrap;
 use control_plane_client::{ControlPlaneAccess, CredentialSources, addresses};
 use model::Timestamp;
 use model::kinds::dataplane::Dataplane;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -73,8 +71,7 @@ impl CacheOrigin {
         if let Some((what, _)) = self.settings.iter().find(|(what, value)| !is_same(what, value)) {
             return Err(UnusableCache::Foreign(what.clone()));
         }
-        let [own, cached] = [self, &origin]
-            .map(|it| CertificateDer::pem_slice_iter(it.ca_cert.as_bytes()).flatten().collect::<Vec<_>>());
+        let [own, cached] = [self, &origin].map(|it| pem_blocks::read_certificates(&it.ca_cert).unwrap_or_default());
         let has_same_ca = own == cached || own.iter().any(|ca| cached.contains(ca));
         if !has_same_ca || self.addresses.is_disjoint(&origin.addresses) {
             return Err(UnusableCache::Foreign("control plane".to_owned()));

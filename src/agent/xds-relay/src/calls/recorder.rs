@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_stats::{
-    CallCollector, CallLine, CallerLog, ConnectionSample, EarlyCloses, LookupResult, LossyClient, UptimeSeconds,
+    CallCollector, CallLine, CallerLog, ConnectionSample, EarlyCloses, LookupResult, LossyClient, ProxyNotice,
+    UptimeSeconds,
 };
 use server::socket_table::{SocketEntry, SocketTransfer, list_transfers};
 use tokio::sync::{mpsc, watch};
@@ -27,12 +28,14 @@ pub(super) struct Unreported {
     pub(super) was_overloaded: bool,
     early_closes: EarlyCloses,
     pub(super) lossy_client: Option<LossyClient>,
+    pub(super) notices: Vec<ProxyNotice>,
 }
 
 impl Unreported {
     /// Returns whether there are now calls to report, and there were none before.
     fn note_first_call(&mut self) -> bool {
-        let has_news = self.was_overloaded || self.lossy_client.is_some() || !self.calls.is_empty();
+        let has_news =
+            self.was_overloaded || self.lossy_client.is_some() || !self.notices.is_empty() || !self.calls.is_empty();
         let is_first = self.since.is_none() && has_news;
         if is_first {
             self.since = Some(Instant::now());
@@ -80,6 +83,16 @@ impl CallRecorder {
     pub fn add_overload(&self) {
         self.unreported.send_if_modified(|unreported| {
             unreported.was_overloaded = true;
+            unreported.note_first_call()
+        });
+    }
+
+    /// Notes a problem. It replaces an unreported one with the same subject.
+    pub fn add_notice(&self, notice: ProxyNotice) {
+        self.unreported.send_if_modified(|unreported| {
+            let notices = &mut unreported.notices;
+            notices.retain(|other| !other.has_same_subject(&notice));
+            notices.extend((notices.len() < ProxyNotice::COUNT_MAX).then_some(notice));
             unreported.note_first_call()
         });
     }

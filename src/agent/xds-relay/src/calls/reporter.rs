@@ -96,10 +96,11 @@ impl CallReporter {
         }
         let mut report = CallReport { previous_table, is_stopping: self.has_reported_stop, ..CallReport::default() };
         self.recorder.unreported.send_modify(
-            |Unreported { calls, since, callers, was_overloaded, lossy_client, .. }| {
+            |Unreported { calls, since, callers, was_overloaded, lossy_client, notices, .. }| {
                 report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
                 report.was_overloaded = std::mem::take(was_overloaded);
                 report.lossy_client = lossy_client.take();
+                report.notices = std::mem::take(notices);
                 let now = self.recorder.read_clock();
                 let targets = calls.take_calls(now);
                 report.targets = if report.has_gap { Vec::new() } else { targets };

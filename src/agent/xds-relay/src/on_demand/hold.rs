@@ -40,8 +40,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, StringMatcher, string_m
 use machine::files::PRIVATE;
 use serde_json::{Value, json};
 
-use super::resources::{encode_resource, pack};
-use crate::messages::RELAY_CLUSTER;
+use crate::messages::{RELAY_CLUSTER, encode_resource, pack};
 
 /// The name of the filter chain, of the listener at the Unix socket, and of their statistics.
 pub(super) const HOLD: &str = "system_on_demand";

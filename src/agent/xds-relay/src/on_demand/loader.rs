@@ -31,7 +31,7 @@ const SLOW_LOAD: Duration = Duration::from_secs(5);
 #[derive(Clone, Default)]
 pub struct ServiceLoader {
     used: watch::Sender<BTreeSet<SocketAddr>>,
-    /// Those of them to which a connection was held, each with its time. A lookup alone may be that of a scan.
+    /// The used addresses to which a connection was held, each with its time. A lookup alone may be that of a scan.
     connected: watch::Sender<BTreeMap<SocketAddr, Timestamp>>,
     unloaded: watch::Sender<BTreeSet<SocketAddr>>,
 }
@@ -45,6 +45,11 @@ impl ServiceLoader {
     /// Replaces the addresses whose listeners Envoy does not run yet.
     pub(crate) fn set_unloaded(&self, addresses: BTreeSet<SocketAddr>) {
         self.unloaded.send_replace(addresses);
+    }
+
+    /// Whether Envoy lacks the listener at this address.
+    pub(crate) fn is_unloaded(&self, address: SocketAddr) -> bool {
+        self.unloaded.borrow().contains(&address)
     }
 
     /// Forgets the addresses of deleted services, and removes the clusters of their held connections.

@@ -9,8 +9,8 @@ use envoy_types::pb::envoy::service::discovery::v3::Resource;
 use prost::Message;
 
 use super::hold::hold_connections;
-use super::resources::{ServiceListener, encode_resource, read_content};
-use crate::messages::ResourceId;
+use super::resources::ServiceListener;
+use crate::messages::{ResourceId, encode_resource, read_content};
 
 /// The listeners for IPv4 and IPv6.
 const NAMES: [&str; 2] =

@@ -1,23 +1,18 @@
 //! Reads from encoded `Resource` messages what decides whether Envoy needs them.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
-use envoy_types::pb::envoy::config::core::v3::address::Address;
-use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
-use envoy_types::pb::envoy::service::discovery::v3::Resource;
 use envoy_types::pb::envoy::service::runtime::v3::Runtime;
-use envoy_types::pb::google::protobuf::Any;
 use model::envoy::on_demand::{ENABLED_KEY, SAMPLE_PREFIX, is_service_in_mesh};
-use prost::{Message, Name};
 
-use crate::messages::{CLUSTERS, ENDPOINTS, FILTERS, LISTENERS, ROUTES};
+use crate::messages::{CLUSTERS, ENDPOINTS, FILTERS, LISTENERS, ROUTES, read_address, read_content, unpack};
 
 /// The types of which resources can be withheld.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,12 +84,8 @@ impl ServiceListener {
     /// `None` for other listeners.
     pub(super) fn read(resource: &[u8]) -> Option<Self> {
         let listener = read_content::<Listener>(resource)?;
-        if listener.bind_to_port?.value || !listener.additional_addresses.is_empty() {
-            return None;
-        }
-        let Address::SocketAddress(socket) = listener.address?.address? else { return None };
-        let PortSpecifier::PortValue(port) = socket.port_specifier? else { return None };
-        let ip = socket.address.parse::<IpAddr>().ok().filter(|ip| !ip.is_unspecified())?;
+        let is_unbound = listener.bind_to_port.is_some_and(|binds| !binds.value);
+        let address = read_address(&listener).filter(|address| is_unbound && !address.ip().is_unspecified())?;
         let mut parts = BTreeSet::new();
         let chains = listener.filter_chains.into_iter().chain(listener.default_filter_chain);
         for filter in chains.flat_map(|chain| chain.filters) {
@@ -110,7 +101,7 @@ impl ServiceListener {
                 parts.insert((Kind::Routes, rds.route_config_name));
             }
         }
-        Some(Self { address: SocketAddr::new(ip, port.try_into().ok()?), parts })
+        Some(Self { address, parts })
     }
 }
 
@@ -132,22 +123,4 @@ pub(super) fn list_mentions(resource: &[u8]) -> BTreeSet<String> {
         resource[start..].iter().take_while(|byte| byte.is_ascii_graphic()).map(|&byte| char::from(byte)).collect()
     };
     memchr::memmem::find_iter(resource, "kri_m").map(read).collect()
-}
-
-/// The message in a `Resource`; `None` if it is malformed, or has another type.
-pub(super) fn read_content<M: Message + Name + Default>(resource: &[u8]) -> Option<M> {
-    unpack(&Resource::decode(resource).ok()?.resource?)
-}
-
-fn unpack<M: Message + Name + Default>(packed: &Any) -> Option<M> {
-    (packed.type_url == M::type_url()).then(|| M::decode(packed.value.as_slice()).ok())?
-}
-
-pub(super) fn pack<M: Message + Name>(message: &M) -> Any {
-    Any { type_url: M::type_url(), value: message.encode_to_vec() }
-}
-
-/// Encodes a `Resource`.
-pub(super) fn encode_resource<M: Message + Name>(name: String, version: String, content: &M) -> bytes::Bytes {
-    Resource { name, version, resource: Some(pack(content)), ..Resource::default() }.encode_to_vec().into()
 }

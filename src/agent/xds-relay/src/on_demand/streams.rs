@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -35,10 +35,7 @@ async fn filter_stream(
     relay: &UnboundedSender<AdsCall>,
     loader: &ServiceLoader,
 ) -> Status {
-    let (to_relay, requests) = unbounded();
-    let (responses, mut from_relay) = unbounded();
-    // If this fails, `from_relay` ends.
-    drop(relay.unbounded_send(AdsCall { method: envoy.method.clone(), requests: requests.boxed(), responses }));
+    let (to_relay, mut from_relay) = envoy.open_next(relay);
     let mut used = loader.watch_used();
     filter.open_stream(&used.borrow_and_update());
     let mut end = None;

@@ -1,7 +1,11 @@
 //! The warnings about a valid `PUT`.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use model::kinds::references::takes_stored_authority;
-use model::{Document, Key, Labels, Resource, Spec};
+use model::{Document, Resource};
+use policy::warnings::WriteWarnings;
 use rbac::AccessVerb;
 use store::State;
 
@@ -35,22 +39,20 @@ fn warn_of_authority(identity: &Resource) -> String {
     )
 }
 
-/// Warns of a policy that has no effect on its mesh. The warnings name other resources, so only their readers get them.
-/// The previous version of the policy is read from `before`, and all other resources from `after`.
-pub(crate) fn policy_warnings(
-    call: &Call,
-    [before, after]: [&State; 2],
-    key: &Key,
-    labels: &Labels,
-    spec: &Spec,
-) -> Vec<String> {
-    if !key.kind.is_policy || call.permissions.check_mesh(&AccessVerb::Read, &key.mesh).is_err() {
-        return Vec::new();
+/// Warns of each policy that has no effect on its mesh. The warnings name other resources, so only their readers get them.
+/// The previous version of a policy is read from `before`, and all other resources from `after`.
+pub(crate) fn policy_warnings<'a>(
+    call: &'a Call,
+    [before, after]: [&'a State; 2],
+) -> impl FnMut(&'a Arc<Resource>) -> Vec<String> {
+    let mut by_mesh = BTreeMap::new();
+    move |policy| {
+        let key = &policy.key;
+        if !key.kind.is_policy || call.permissions.check_mesh(&AccessVerb::Read, &key.mesh).is_err() {
+            return Vec::new();
+        }
+        let mesh = &*key.mesh;
+        let of_mesh = by_mesh.entry(mesh).or_insert_with(|| WriteWarnings::new(move |kind| after.in_mesh(kind, mesh)));
+        of_mesh.list(policy, before.get(key).map(AsRef::as_ref))
     }
-    let meta = model::Meta { labels: labels.clone(), ..model::Meta::new(model::Timestamp::UNIX_EPOCH) };
-    let policy = Resource { key: key.clone(), meta, spec: spec.clone(), status: None };
-    policy::warnings::for_write(policy, |kind| {
-        let others = after.in_mesh(kind, &key.mesh).filter(|it| it.key != *key);
-        others.chain(before.get(key).filter(|_| kind == key.kind))
-    })
 }

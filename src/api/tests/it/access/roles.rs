@@ -225,6 +225,40 @@ async fn the_right_to_update_neither_reads_nor_deletes() {
 }
 
 #[tokio::test]
+async fn a_viewer_previews_what_it_may_read_and_writes_nothing() {
+    let team = Team::new("[{access: [READ]}]", "roles: [viewer], meshes: [shop]").await;
+    let external = |key: &str| {
+        let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+        let pair = rcgen::generate_simple_self_signed([key.to_owned()]).unwrap();
+        let verification =
+            json!({"clientCert": inline(pair.cert.pem()), "clientKey": inline(pair.signing_key.serialize_pem())});
+        let spec = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "tcp"},
+            "endpoints": [{"address": "192.0.2.1", "port": 443}], "tls": {"enabled": true, "verification": verification}});
+        json!({"type": "MeshExternalService", "mesh": "shop", "name": "bank", "spec": spec})
+    };
+    let stored = json!({"apply": [timeout("a", "previous"), external("stored")]});
+    assert_answer(&team.server.local("POST /apply", Some(stored)).await, 200, "");
+    let mut elsewhere = timeout("a", "b");
+    elsewhere["mesh"] = "bank".into();
+    let secret = json!({"type": "Secret", "mesh": "shop", "name": "a", "data": "YQ=="});
+    for (resource, action, text) in [
+        (timeout("a", "previous"), "unchanged", ""),
+        (timeout("a", "b"), "updated", "previous"),
+        (timeout("b", "b"), "created", "but not write it"),
+        (external("other"), "updated", "but not write it"),
+        (elsewhere, "refused", "needs the right"),
+        (secret, "refused", "needs the right"),
+    ] {
+        let request = json!({"apply": [resource]});
+        let preview = team.send("POST /preview", request.clone()).await;
+        assert_answer(&preview, 200, text);
+        assert_eq!(preview.json()["resources"][0]["action"], action, "{}", preview.text);
+        assert!(!preview.text.contains("PRIVATE KEY"), "{}", preview.text);
+        assert_answer(&team.send("POST /apply", request).await, 403, "");
+    }
+}
+
+#[tokio::test]
 async fn a_condition_for_a_gateway_matches_that_gateway_and_no_dataplane_of_its_name() {
     let condition = "{targetRef: {kind: MeshGateway, labels: {kuma.io/display-name: edge}}}";
     let team = Team::new(&format!("[{{access: [CREATE], when: [{condition}]}}]"), "roles: [own]").await;

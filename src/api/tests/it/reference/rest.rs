@@ -10,10 +10,11 @@ const USAGE: &str = "
 ## OpenAPI
 
 `GET /openapi.json` returns an OpenAPI 3.1 document with the schemas of all requests and responses. For example, to generate
-TypeScript types:
+TypeScript types or a Python client:
 
 ```sh
 npx openapi-typescript http://localhost:5681/openapi.json --default-non-nullable=false -o api.d.ts
+openapi-python-client generate --url http://localhost:5681/openapi.json
 ```
 
 Below, `{kind}` stands for the path of a [kind of resource](resources.md), such as `meshtimeouts`. For kinds that belong to no mesh,

@@ -205,7 +205,7 @@ impl Reconciler<'_> {
         let state = self.store.snapshot();
         let own = state.list_kind(SECRET).filter(|it| find_gateway_name(it) == Some(gateway));
         own.filter_map(|it| {
-            Some((it.key.name.to_string(), String::from_utf8_lossy(it.spec::<Secret>()?.bytes()).into_owned()))
+            Some((it.key.name.to_string(), text_files::decode_lossy(it.spec::<Secret>()?.bytes()).into_owned()))
         })
         .collect()
     }

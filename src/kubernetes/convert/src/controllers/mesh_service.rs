@@ -273,7 +273,11 @@ fn headless(
         let pod = ObjectMeta { name: target.name.clone(), uid: target.uid.clone(), ..ObjectMeta::default() };
         // Conditions only decide what DNS answers. A call to the address of a Pod reaches it in any state.
         let of_pod = listed.by_pod.get(&*target.name).into_iter().flatten();
-        let of_pod = of_pod.map(|pod| PodEndpoint { state: EndpointState::Ready, ..pod.clone() });
+        let of_pod = of_pod.map(|pod| PodEndpoint {
+            state: EndpointState::Ready,
+            hidden_from_dns: pod.state > EndpointState::Joining,
+            ..pod.clone()
+        });
         OwnFields {
             endpoints: ServiceEndpoints { pods: of_pod.collect(), ..ServiceEndpoints::default() },
             name: headless_name(&target.name, &service.metadata.name, &service.metadata.namespace),

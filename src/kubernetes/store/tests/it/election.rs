@@ -31,6 +31,7 @@ async fn until(store: &KubernetesStore, leads: bool) -> Leadership {
 fn the_lease_decides_who_leads() {
     let Some(shared) = SharedCluster::start(Fixture::start()) else { return };
     shared.run(one_leads_and_another_follows_when_it_ends);
+    shared.run(the_duration_in_the_lease_decides_when_it_is_free);
     shared.run(a_leader_that_lost_the_lease_writes_nothing_any_more);
 }
 
@@ -46,6 +47,15 @@ async fn one_leads_and_another_follows_when_it_ends(fixture: &Fixture) {
     let lease = fixture.get(LEASE).await;
     assert_eq!(lease["spec"]["holderIdentity"], "second");
     second.close().await;
+}
+
+async fn the_duration_in_the_lease_decides_when_it_is_free(fixture: &Fixture) {
+    let spec = json!({"holderIdentity": "crashed", "leaseDurationSeconds": 1});
+    let (directory, name) = LEASE.rsplit_once('/').unwrap();
+    fixture.request(Method::POST, directory, json!({"metadata": {"name": name}, "spec": spec})).await;
+    let store = open(fixture, "patient", 600).await;
+    until(&store, true).await;
+    store.close().await;
 }
 
 async fn a_leader_that_lost_the_lease_writes_nothing_any_more(fixture: &Fixture) {

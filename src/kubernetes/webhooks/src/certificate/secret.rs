@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use identity::CertificatePair;
 use identity::x509::RenewableCertificate;
+use pem_blocks::Block;
 use serde_json::{Value, json};
 
 const CERTIFICATE: &str = "tls.crt";
@@ -27,9 +28,10 @@ pub(super) fn read(secret: &Value) -> RenewableCertificate {
 }
 
 fn authorities(text: &str) -> Vec<CertificatePair> {
-    let starts: Vec<_> = text.match_indices("-----BEGIN CERTIFICATE").map(|(at, _)| at).collect();
-    let ends = starts.iter().skip(1).copied().chain([text.len()]);
-    starts.iter().zip(ends).filter_map(|(start, end)| CertificatePair::from_bundle(&text[*start..end])).collect()
+    let blocks = Vec::from_iter(pem_blocks::split(text));
+    let bundles =
+        blocks.split_inclusive(Block::is_private_key).map(|all| String::from_iter(all.iter().map(|it| it.text)));
+    bundles.filter_map(|bundle| CertificatePair::from_bundle(&bundle)).collect()
 }
 
 /// The Secret with a certificate. What others added to it stays.

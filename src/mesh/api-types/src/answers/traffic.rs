@@ -91,11 +91,11 @@ pub struct ServiceTraffic {
     /// The severity of the worst problem of these calls; absent if they have none.
     pub severity: Option<CheckSeverity>,
     pub traffic: TrafficRates,
-    /// With `history`: the minutes of the last hour in which calls were reported, oldest first.
+    /// With `history`: the minutes in which calls were reported, oldest first. With `day`, the quarters of an hour.
     pub history: Vec<TrafficPoint>,
 }
 
-/// The calls of one minute.
+/// The calls of one minute, or of a quarter of an hour.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TrafficPoint {
     /// Its start, in RFC 3339.
@@ -361,6 +361,9 @@ pub struct FailedCall {
     pub time: Timestamp,
     /// The Dataplane that made it; empty if only the instance reported it.
     pub caller: String,
+    /// The workload of that Dataplane.
+    #[serde(default)]
+    pub workload: String,
     /// Named as in `instances`.
     pub instance: String,
     pub method: String,

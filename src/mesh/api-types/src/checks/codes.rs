@@ -20,7 +20,7 @@ crate::declare_codes! {
         "check the certificate and the trusted CAs of both sides, their clocks, and MeshTLS or the `tls` of the MeshExternalService";
     CALLS_NEWLY_DENIED = Error "CallsNewlyDenied":
         "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
-        "undo the change, unless a rollout does that; if this is intended, stop the caller, or name it in a `deny` rule",
+        "permit the callers again, unless a rollout does that: run the rollback if one is named, or else correct the policy; if this is intended, stop the caller, or name it in a `deny` rule",
         "tasks/permissions.md";
     GATEWAY_DENIED = Error "GatewayDenied":
         "a backend denies all requests of a gateway",

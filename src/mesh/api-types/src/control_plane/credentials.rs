@@ -7,12 +7,15 @@ use model::{Labels, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{NamedResource, UnappliedStatus, UnreachablePeer};
+use crate::{NamedResource, UnappliedStatus, UnreachablePeer, Verdict};
 
 /// The credentials and trust domains of a mesh.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct IdentityReport {
+    #[serde(default)]
+    #[schemars(!default)]
+    pub verdict: Verdict,
     /// The number of Dataplanes.
     pub proxies: usize,
     /// The number of those that no MeshIdentity selects.
@@ -53,7 +56,7 @@ pub struct IdentityFault {
     pub first: UnappliedStatus,
 }
 
-/// The credentials of one type, state, mesh and zone.
+/// One credential, or those of all proxies with one type, state, mesh and zone.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CredentialGroup {
     /// Such as `mesh CA` or `dataplane token`.

@@ -5,4 +5,5 @@ pub(crate) mod findings;
 pub(crate) mod impact;
 pub(crate) mod propagation;
 pub(crate) mod unreachable;
+pub(crate) mod verdict;
 pub(crate) mod zones;

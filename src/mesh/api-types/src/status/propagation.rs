@@ -1,10 +1,18 @@
-//! `GET /propagation`: which proxies run a revision.
+//! `/propagation`: which proxies run a revision.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::{Impact, NamedResource, UnreachablePeer, ZoneRefusal};
+
+/// The body of `POST /propagation`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PropagationRequest {
+    /// The resources whose last changes are asked about; at least one.
+    pub resources: Vec<NamedResource>,
+}
 
 /// Which proxies run a revision, over all replicas and zones.
 #[skip_serializing_none]

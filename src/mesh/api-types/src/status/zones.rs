@@ -4,10 +4,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::{NamedResource, UnreachablePeer};
+use crate::{NamedResource, UnreachablePeer, Verdict};
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneSummaries {
+    #[serde(default)]
+    #[schemars(!default)]
+    pub verdict: Verdict,
     pub total: usize,
     pub items: Vec<ZoneSummary>,
     /// Replicas that did not answer.
@@ -19,8 +22,14 @@ pub struct ZoneSummaries {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneSummary {
     pub name: String,
+    #[serde(default)]
+    #[schemars(!default)]
+    pub verdict: Verdict,
     /// Whether other zones may use its services.
     pub enabled: bool,
+    /// Whether a MeshDrain of the global control plane moves calls away from it, in any mesh.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
     pub online: bool,
     /// It was last connected to a replica that does not answer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -17,6 +17,8 @@ use crate::timeline::UptimeSeconds;
 
 /// Calls to further endpoints are reported without their address.
 const PEERS_MAX: usize = 2000;
+/// Clients choose the server name, so calls with further ones are reported without it.
+const INBOUND_TARGETS_MAX: usize = 256;
 /// The samples of one target and cause in a report.
 const SAMPLES_MAX: usize = 2;
 
@@ -74,11 +76,19 @@ impl CallCollector {
             if line.event == Event::ConnectionOpened {
                 self.hosts.add_connection(now, line.hosts);
             }
-            let target = name_outside_target(&self.hosts.name_host(now, line.hosts));
+            let asked = line.target.split(' ').nth(1).unwrap_or_default();
+            let target = name_outside_target(&self.hosts.name_host(now, asked, line.hosts));
             self.add_event(&CallLine { target: &target, ..*line });
+        } else if line.side == CallSide::Inbound && !self.has_room_for_inbound(line.target) {
+            self.add_event(&CallLine { target: line.target.trim_end_matches(|it| it != ' '), ..*line });
         } else {
             self.add_event(line);
         }
+    }
+
+    fn has_room_for_inbound(&self, target: &str) -> bool {
+        self.targets.contains_key(target)
+            || self.targets.values().filter(|it| it.side == CallSide::Inbound).count() < INBOUND_TARGETS_MAX
     }
 
     fn add_event(&mut self, line: &CallLine<'_>) {
@@ -267,7 +277,7 @@ impl CallCollector {
             return;
         }
         let address = instance.to_string();
-        let target = name_outside_target(&self.hosts.name_host(now, &address));
+        let target = name_outside_target(&self.hosts.name_host(now, "", &address));
         self.count_at(&target, CallSide::Passthrough, &address, |tally| tally.failed_connects += 1);
     }
 

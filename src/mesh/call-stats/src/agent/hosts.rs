@@ -66,8 +66,12 @@ impl OutsideHosts {
         }
     }
 
-    /// The host for which a call to `IP:port` is reported.
-    pub(super) fn name_host(&mut self, now: UptimeSeconds, address: &str) -> String {
+    /// The host for which a call to `IP:port` is reported. `asked` is its server name or `Host` header, if Envoy has read one.
+    pub(super) fn name_host(&mut self, now: UptimeSeconds, asked: &str, address: &str) -> String {
+        let name = asked.split(':').next().unwrap_or_default().trim_end_matches('.');
+        if name.contains('.') && is_host_name(name) {
+            return self.admit(now, name.to_ascii_lowercase());
+        }
         let Ok(ip) = address.parse().map(|it: SocketAddr| it.ip()) else { return String::new() };
         self.admit(now, self.names.get(&ip).map_or_else(|| ip.to_string(), |(_, name)| name.clone()))
     }

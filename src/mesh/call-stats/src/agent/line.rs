@@ -55,6 +55,8 @@ pub enum LogFormat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerField {
     SpiffeId,
+    /// The same, and the TLS server name in place of the cluster. It tells apart the services that share an inbound.
+    SpiffeIdWithServerName,
     /// For calls without the mTLS of the mesh.
     Address,
 }
@@ -63,7 +65,11 @@ impl LogFormat {
     /// Envoy's format string. `port` is that of [`crate::TargetCalls`].
     pub fn render(self, side: CallSide, port: &str, caller: Option<CallerField>) -> String {
         let of_callers = |operator| if side == CallSide::Inbound { "" } else { operator };
-        let cluster = if side == CallSide::Outbound { "%UPSTREAM_CLUSTER_RAW%" } else { "" };
+        let cluster = match (side, caller) {
+            (CallSide::Outbound, _) => "%UPSTREAM_CLUSTER_RAW%",
+            (_, Some(CallerField::SpiffeIdWithServerName)) => "%REQUESTED_SERVER_NAME%",
+            _ => "",
+        };
         let hosts = match (self, side) {
             (_, CallSide::Passthrough) => "%DOWNSTREAM_LOCAL_ADDRESS%",
             (Self::Connection, _) => of_callers("%UPSTREAM_HOSTS_ATTEMPTED%"),
@@ -104,7 +110,7 @@ impl LogFormat {
         };
         let rest = if progress.is_empty() { rest } else { format!("{rest}\t{PROGRESS_MARK}{progress}") };
         let caller = match caller {
-            Some(CallerField::SpiffeId) => "\t%DOWNSTREAM_PEER_URI_SAN%",
+            Some(CallerField::SpiffeId | CallerField::SpiffeIdWithServerName) => "\t%DOWNSTREAM_PEER_URI_SAN%",
             Some(CallerField::Address) => "\t%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%",
             None if self == Self::Request && port.starts_with(GATEWAY_PORT_PREFIX) => {
                 &format!("\t%REQ({FAIL_OPEN_HEADER}):4%")

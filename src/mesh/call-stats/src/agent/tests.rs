@@ -247,6 +247,19 @@ fn only_an_instance_that_was_reached_before_is_reported_as_unreachable() {
 }
 
 #[test]
+fn outside_hosts_that_share_an_address_are_named_as_their_callers_asked() {
+    let mut collector = CallCollector::default();
+    collector.add_lookup(0, "last.example", &LookupResult::Found(vec![[192, 0, 2, 1].into()]));
+    for asked in ["API.example", "api.example:443", "other.example.", "-", "invalid:a_b.example"] {
+        add_line(&mut collector, 0, &format!("3 {asked} ;192.0.2.1:443;TcpUpstreamConnected;7"));
+    }
+    let (_, targets) = take_total(&mut collector);
+    let mut counts = Vec::from_iter(targets.iter().map(|it| (&*it.port, it.read_total().connections)));
+    counts.sort_unstable();
+    assert_eq!(counts, [("api.example", 2), ("last.example", 2), ("other.example", 1)]);
+}
+
+#[test]
 fn outside_calls_count_by_host_and_so_does_a_name_that_is_gone() {
     let mut collector = CallCollector::default();
     collector.add_lookup(0, "bank.example.search.domain", &LookupResult::NotFound);
@@ -264,4 +277,15 @@ fn outside_calls_count_by_host_and_so_does_a_name_that_is_gone() {
         let (total, _) = take_total(&mut collector);
         assert_eq!((total.calls(), total.failed(|_| true)), (calls, 0.0), "after {now} s");
     }
+}
+
+#[test]
+fn an_inbound_tells_a_bounded_number_of_server_names_apart() {
+    let lines =
+        Vec::from_iter((0..1000).map(|number| format!("1 80 name-{number};;DownstreamEnd;7;-;via_upstream;200")));
+    let (total, targets) = collect(&lines);
+    assert_eq!((total.requests, targets.len()), (1000, 257));
+    let count =
+        |name: &str| targets.iter().find(|it| it.port == "80" && it.backend == name).unwrap().read_total().requests;
+    assert_eq!([count("name-0"), count("")], [1, 744]);
 }

@@ -5,6 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::storage::{TrafficTable, lock};
+use crate::counters::CallCounter;
 use crate::packed::{push_item, take_item};
 use crate::report::{CallSide, TargetCalls, sum_endpoints};
 use crate::series::{CallingWorkload, OTHER_ROUTES, RecordedFailure, ReportedPort, SeriesSubject};
@@ -73,6 +74,7 @@ impl TrafficTable {
         calls: &TargetCalls,
     ) {
         let total = calls.read_total();
+        self.count(now, proxy, &port.port, &role, calls, &total);
         let mut stored = lock(&port.series);
         let failed_share = total.failed(|_| true) / total.calls().max(1.0);
         if failed_share >= SAMPLED_SHARE || stored.failures.back().is_none_or(|newest| newest.time < now) {
@@ -110,6 +112,33 @@ impl TrafficTable {
                 stored.batch_time = now;
             }
             push_item(&mut stored.batch, &calls.endpoints);
+        }
+    }
+
+    fn count(
+        &self,
+        now: UnixSeconds,
+        proxy: &ReportingProxy,
+        port: &Arc<ReportedPort>,
+        role: &CallRole,
+        calls: &TargetCalls,
+        total: &CallTally,
+    ) {
+        if *role != CallRole::Server {
+            return self.lock_counters().add(
+                now,
+                port,
+                CallCounter::Caller(proxy.workload.name.as_str().into()),
+                total,
+            );
+        }
+        let mut rest = total.clone();
+        for (route, tally) in calls.read_routes().take(ROUTES_MAX) {
+            rest.subtract(&tally);
+            self.lock_counters().add(now, port, CallCounter::Server(route.into()), &tally);
+        }
+        if rest.calls() + rest.failed(|_| true) > 0.0 {
+            self.lock_counters().add(now, port, CallCounter::Server("".into()), &rest);
         }
     }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::port::PortSeries;
 use super::storage::{TrafficGap, TrafficTable, lock};
+use crate::report::ProxyNotice;
 use crate::series::{RecordedFailure, ReportedPort, SeriesSubject};
 use crate::symptoms::stops::may_have_stopped;
 use crate::symptoms::{CURRENT_S, LOOK_BACK_S, TrafficThresholds};
@@ -35,6 +36,13 @@ pub struct TrafficQuery {
     /// Always true. It is sent because the previous release omits [`SeriesSubject::Route`] without it.
     #[serde(default, rename = "withRoutes")]
     pub with_routes: bool,
+    /// How far [`SeriesFilter::History`] goes back. Tables have only the last hour, and the archive adds the rest.
+    #[serde(default = "default_history_s")]
+    pub history_s: u32,
+}
+
+fn default_history_s() -> u32 {
+    RETENTION_S
 }
 
 /// Which series of those services are wanted.
@@ -45,7 +53,7 @@ pub enum SeriesFilter {
     Sums { window_s: u32, with_callers: bool },
     /// The calls that each instance has received, as one bucket for the window.
     Instances { window_s: u32 },
-    /// The totals over the last hour.
+    /// The totals over time.
     History,
     /// All series and samples. With `with_outgoing`, also the calls that the services make, and those that routes lead away
     /// from them.
@@ -70,6 +78,9 @@ pub struct TrafficSnapshot {
     /// The proxies whose permissive ports have dropped data. Only for [`SeriesFilter::Suspects`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropping: Vec<DroppedData>,
+    /// The problems that proxies have reported. Only for [`SeriesFilter::Suspects`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<(ProxyEvent, ProxyNotice)>,
     /// The table that has answered.
     table: u32,
     /// Tables with earlier calls of its proxies, and until when.
@@ -133,14 +144,14 @@ impl MeshCoverage {
 impl TrafficQuery {
     /// A query about all services of all meshes.
     pub fn new(series: SeriesFilter, now: UnixSeconds) -> Self {
-        Self { mesh: None, services: None, series, now, changes: Vec::new(), with_routes: true }
+        Self { mesh: None, services: None, series, now, changes: Vec::new(), with_routes: true, history_s: RETENTION_S }
     }
 
-    fn has_mesh(&self, mesh: &str) -> bool {
+    pub(super) fn has_mesh(&self, mesh: &str) -> bool {
         self.mesh.as_ref().is_none_or(|wanted| wanted == mesh)
     }
 
-    fn has_service(&self, service: &String) -> bool {
+    pub(super) fn has_service(&self, service: &String) -> bool {
         self.services.as_ref().is_none_or(|wanted| wanted.contains(service))
     }
 
@@ -188,7 +199,7 @@ impl Reader<'_> {
             SeriesFilter::History | SeriesFilter::Details { .. } => None,
         };
         let has_port = query.has_service(&port.service);
-        let start = window_start(now, window_s.unwrap_or(RETENTION_S));
+        let start = window_start(now, window_s.unwrap_or(query.history_s.min(RETENTION_S)));
         let mut snapshot = PortSnapshot::new(port);
         // Whether the TCP connections of a caller were refused is known only to the servers.
         let has_any = stored.series.keys().any(|subject| query.has_series(has_port, subject));
@@ -270,6 +281,9 @@ impl TrafficTable {
                 };
                 snapshot.lost.extend(mesh.lost.iter().map(describe));
                 snapshot.overloaded.extend(mesh.overloaded.iter().map(describe));
+                for (name, own) in &mesh.notices {
+                    snapshot.notices.extend(own.iter().map(|(time, notice)| (describe((name, time)), notice.clone())));
+                }
                 snapshot.dropping.extend(mesh.dropping.iter().map(|(name, (time, port, client))| DroppedData {
                     proxy: describe((name, time)),
                     port: *port,
@@ -294,6 +308,7 @@ impl TrafficSnapshot {
             all.lost.extend(replica.lost);
             all.overloaded.extend(replica.overloaded);
             all.dropping.extend(replica.dropping);
+            all.notices.extend(replica.notices);
             let gone = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
             gone.map(|(_, time)| (TrafficGap::Restart, time))
                 .chain(replica.gaps)

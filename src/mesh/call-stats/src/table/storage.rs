@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::port::StoredPort;
 use crate::caller_history::CallerHistory;
+use crate::counters::CallCounters;
+use crate::report::{NoticeKind, ProxyNotice};
 use crate::report::{REPORT_INTERVAL_MAX_S, ReportRequest};
 use crate::series::{PASSTHROUGH, ReportedPort};
 use crate::timeline::{RETENTION_S, UnixSeconds, window_start};
@@ -48,6 +50,7 @@ pub struct TrafficTable {
     series: AtomicUsize,
     pub(super) meshes: Mutex<BTreeMap<Arc<str>, MeshState>>,
     callers: Mutex<CallerHistory>,
+    counters: Mutex<CallCounters>,
 }
 
 #[derive(Debug, Default)]
@@ -65,6 +68,8 @@ pub(super) struct MeshState {
     pub(super) overloaded: BTreeMap<Arc<str>, UnixSeconds>,
     /// When each proxy last dropped data, at which port, and of which client.
     pub(super) dropping: BTreeMap<Arc<str>, (UnixSeconds, u32, IpAddr)>,
+    /// The problems that each proxy has reported, with the time of their last report.
+    pub(super) notices: BTreeMap<Arc<str>, Vec<(UnixSeconds, ProxyNotice)>>,
     /// When each gap last occurred.
     pub(super) gaps: BTreeMap<TrafficGap, UnixSeconds>,
     /// The tables that proxies came from, and when.
@@ -87,12 +92,24 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl TrafficTable {
     /// `id` is random. Beyond `series_max`, only the totals of ports are added.
     pub fn new(id: u32, series_max: usize) -> Self {
-        Self { id, series_max, series: AtomicUsize::new(0), meshes: Mutex::default(), callers: Mutex::default() }
+        Self {
+            id,
+            series_max,
+            series: AtomicUsize::new(0),
+            meshes: Mutex::default(),
+            callers: Mutex::default(),
+            counters: Mutex::default(),
+        }
     }
 
     /// The callers that the proxies of this replica have accepted recently. Earlier ones are in the store.
     pub fn lock_callers(&self) -> MutexGuard<'_, CallerHistory> {
         lock(&self.callers)
+    }
+
+    /// The calls since this replica has started.
+    pub fn lock_counters(&self) -> MutexGuard<'_, CallCounters> {
+        lock(&self.counters)
     }
 
     /// Notes that a proxy has connected, and whether it reports. It `has_started` unless it already had a configuration.
@@ -126,6 +143,17 @@ impl TrafficTable {
     /// Notes that a permissive port of a proxy has dropped the data of a client.
     pub fn add_dropped_data(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>, port: u32, client: IpAddr) {
         self.edit_mesh(mesh, |mesh| mesh.dropping.insert(Arc::clone(name), (now, port, client)));
+    }
+
+    /// Notes a problem that a proxy has reported. One of an unknown kind is ignored.
+    pub fn add_notice(&self, now: UnixSeconds, mesh: &Arc<str>, name: &Arc<str>, notice: &ProxyNotice) {
+        let Ok(kind) = NoticeKind::try_from(notice.kind) else { return };
+        let notice = ProxyNotice::new(kind, &notice.subject, &notice.detail);
+        self.edit_mesh(mesh, |mesh| {
+            let own = mesh.notices.entry(Arc::clone(name)).or_default();
+            own.retain(|(_, other)| !other.has_same_subject(&notice));
+            own.extend((own.len() < ProxyNotice::COUNT_MAX).then_some((now, notice)));
+        });
     }
 
     pub fn add_gap(&self, now: UnixSeconds, mesh: &Arc<str>, gap: TrafficGap) {
@@ -208,16 +236,33 @@ impl TrafficTable {
     /// connected to any replica.
     pub fn expire(&self, now: UnixSeconds, is_online: impl Fn(&str, &str) -> bool) {
         let oldest = window_start(now, RETENTION_S);
+        self.lock_counters().expire(now);
         for port in self.list_ports() {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);
         }
         lock(&self.meshes).retain(
-            |mesh, MeshState { ports, hosts, proxies, ends, lost, overloaded, dropping, gaps, previous_tables }| {
+            |mesh,
+             MeshState {
+                 ports,
+                 hosts,
+                 proxies,
+                 ends,
+                 lost,
+                 overloaded,
+                 dropping,
+                 notices,
+                 gaps,
+                 previous_tables,
+             }| {
                 ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
                 *hosts = ports.keys().filter(|id| id.starts_with(PASSTHROUGH)).count();
                 lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
                 overloaded.retain(|_, time| now.saturating_sub(*time) < OVERLOAD_S);
                 dropping.retain(|_, (time, ..)| now.saturating_sub(*time) < DROPPED_DATA_S);
+                notices.retain(|_, own| {
+                    own.retain(|(time, notice)| now.saturating_sub(*time) < find_retention_s(notice.kind()));
+                    !own.is_empty()
+                });
                 ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
                 gaps.retain(|_, time| *time >= oldest);
                 previous_tables.retain(|_, time| *time >= oldest);
@@ -227,10 +272,19 @@ impl TrafficTable {
                     + lost.len()
                     + overloaded.len()
                     + dropping.len()
+                    + notices.len()
                     + gaps.len()
                     + previous_tables.len()
                     > 0
             },
         );
+    }
+}
+
+/// How long a notice counts. That covers the usual intervals of exports, and two of a proxy's looks at its health checks.
+fn find_retention_s(kind: NoticeKind) -> u32 {
+    match kind {
+        NoticeKind::TelemetryLoss => 180,
+        NoticeKind::FailedHealthChecks => 40,
     }
 }

@@ -231,6 +231,9 @@ fn revoked_tokens_are_refused_from_both_lists() {
         assert_eq!(validate(&token), Err(TokenError::Revoked));
         assert!(validate(&without_id).is_ok());
     }
+    for saved in [&b"\xef\xbb\xbfb,a"[..], b"\xff\xfeb\0,\0a\0"] {
+        assert!(ring.has_revoked("b", &|key| (&*key.name == name).then(|| saved.to_vec())), "{saved:?}");
+    }
 }
 
 #[test]

@@ -92,8 +92,8 @@ pub fn key_id(token: &str) -> String {
 }
 
 /// The ids in a list of revoked tokens. They are separated by commas or white space.
-pub fn revoked_ids(list: &[u8]) -> impl Iterator<Item = &[u8]> {
-    list.split(|byte| *byte == b',' || byte.is_ascii_whitespace()).filter(|id| !id.is_empty())
+pub fn revoked_ids(list: &str) -> impl Iterator<Item = &str> {
+    list.split(|c: char| c == ',' || !c.is_ascii_graphic()).filter(|id| !id.is_empty())
 }
 
 /// Validates one type of token.
@@ -170,7 +170,7 @@ impl KeyRing {
     /// [`super::secret_data`] of a stored resource.
     pub fn has_revoked(&self, id: &str, secret: &dyn Fn(&Key) -> Option<Vec<u8>>) -> bool {
         let mut lists = self.revocations().into_iter().filter_map(|key| secret(&key));
-        lists.any(|list| revoked_ids(&list).any(|revoked| revoked == id.as_bytes()))
+        lists.any(|list| revoked_ids(&text_files::decode_lossy(&list)).any(|revoked| revoked == id))
             || JoinedMember::is_revoked(id, secret)
     }
 }

@@ -4,12 +4,9 @@
 //! ID, a CA could pose as another trust domain. A name constraint on the anchor prevents that (RFC 5937).
 
 use model::Timestamp;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject as _;
 use x509_parser::prelude::{ASN1Time, FromDer as _, ParsedExtension, X509Certificate};
 
 use super::bundle::first_certificate;
-use super::encode_pem;
 use crate::der::{BIT_STRING, INTEGER, OBJECT_IDENTIFIER, OCTET_STRING, SEQUENCE, VERSION, element};
 
 /// Tags of RFC 5280, appendix A.
@@ -34,7 +31,7 @@ pub fn authority_key(pem: &str) -> Option<Vec<u8>> {
 
 /// The [`authority_key`] of each valid certificate of a PEM text.
 pub fn authority_keys(pem: &str) -> impl Iterator<Item = Vec<u8>> {
-    CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| public_key(&der.ok()?))
+    super::inspect::certificates(pem).filter_map(|it| public_key(&super::first_certificate(it)?))
 }
 
 fn public_key(certificate: &[u8]) -> Option<Vec<u8>> {
@@ -75,7 +72,7 @@ pub fn constrained_anchor(authority_pem: &str, trust_domain: &str) -> Option<Str
         ca.public_key().raw,
         &element(EXTENSIONS, &element(SEQUENCE, &extensions.concat())?)?,
     ])?;
-    Some(encode_pem("CERTIFICATE", sequence(&[&fields, &ALGORITHM, &[BIT_STRING, 2, 0, 0]])?))
+    Some(pem_blocks::encode("CERTIFICATE", &sequence(&[&fields, &ALGORITHM, &[BIT_STRING, 2, 0, 0]])?))
 }
 
 /// Whether the copied fields are strict DER. Envoy is stricter than our parser, and rejects all CAs for one that it cannot read.

@@ -5,11 +5,10 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SignatureAlgorithm, SigningKey,
 };
-use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
 
-use super::{CertificatePair, X509Error, encode_pem, key_pem, serial, set_validity};
+use super::{CertificatePair, X509Error, key_pem, serial, set_validity};
 use crate::der;
 use crate::validity::long_lived;
 
@@ -78,7 +77,6 @@ pub struct Authority {
     /// The subject of the first certificate of the chain, in DER.
     subject: Vec<u8>,
     key_identifier: KeyIdMethod,
-    expires_at: Timestamp,
 }
 
 /// Stands in for the key of a CA while the library encodes a certificate. See [`Authority::sign`].
@@ -113,12 +111,11 @@ impl Authority {
     /// If one is invalid, or they do not belong together.
     pub fn load(pair: &CertificatePair) -> Result<Self, X509Error> {
         let bad = |reason: &str| X509Error::KeyPair(reason.to_owned());
-        let chain = CertificateDer::pem_slice_iter(pair.certificate_pem.as_bytes())
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|_| bad("failed to parse certificate"))?;
+        let chain =
+            pem_blocks::read_certificates(&pair.certificate_pem).map_err(|_| bad("failed to parse certificate"))?;
         let first = chain.first().ok_or_else(|| bad("failed to find any PEM data in certificate input"))?;
-        let key = PrivateKeyDer::from_pem_slice(pair.key_pem.as_bytes())
-            .map_err(|_| bad("failed to find any PEM data in key input"))?;
+        let key =
+            pem_blocks::read_private_key(&pair.key_pem).map_err(|_| bad("failed to find any PEM data in key input"))?;
         let key = KeyPair::try_from(&key).map_err(|_| bad("failed to parse private key"))?;
         let (_, certificate) = X509Certificate::from_der(first).map_err(|_| bad("failed to parse certificate"))?;
         if certificate.public_key().raw != key.subject_public_key_info() {
@@ -130,14 +127,7 @@ impl Authority {
         });
         let subject = certificate.subject().as_raw().to_vec();
         let key_identifier = key_identifier.unwrap_or(KeyIdMethod::Sha256);
-        // The usual date for "never", the end of the year 9999, is beyond the range of timestamps.
-        let expires_at = Timestamp::from_second(certificate.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
-        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier, expires_at })
-    }
-
-    /// When the first certificate of the chain expires.
-    pub fn expires_at(&self) -> Timestamp {
-        self.expires_at
+        Ok(Self { chain, certificate_pem: pair.certificate_pem.clone(), key, subject, key_identifier })
     }
 
     /// The original PEM text of the chain, for clients that must trust it.
@@ -207,6 +197,6 @@ impl Authority {
         let unsigned = params.signed_by(key, &Issuer::new(own, WithoutSignature(&self.key)))?;
         let signed = der::signed_with_issuer(unsigned.der(), &self.subject, |fields| self.key.sign(fields).ok());
         let signed = signed.ok_or_else(|| X509Error::Crypto("signing failed".to_owned()))?;
-        Ok(encode_pem("CERTIFICATE", signed))
+        Ok(pem_blocks::encode("CERTIFICATE", &signed))
     }
 }

@@ -1,11 +1,10 @@
 //! Bundles of trusted certificates in a MeshTrust.
 
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject as _;
+use pem_blocks::Block;
 
 /// The first certificate of a PEM text, in DER.
 pub fn first_certificate(pem: &str) -> Option<Vec<u8>> {
-    CertificateDer::from_pem_slice(pem.as_bytes()).ok().map(|certificate| certificate.to_vec())
+    pem_blocks::split(pem).find(Block::is_certificate)?.decode().ok()
 }
 
 /// Adds a CA to the bundles of a MeshTrust, unless one of them starts with the same certificate. Returns

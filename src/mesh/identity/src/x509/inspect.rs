@@ -4,17 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::Timestamp;
+use pem_blocks::Block;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 use super::first_certificate;
 
 /// The certificates of a text, each with the line break that follows it.
 pub(super) fn certificates(pem: &str) -> impl Iterator<Item = &str> {
-    const END: &str = "-----END CERTIFICATE-----";
-    pem.match_indices("-----BEGIN CERTIFICATE-----").filter_map(|(start, _)| {
-        let end = start + pem[start..].find(END)? + END.len();
-        Some(&pem[start..end + usize::from(pem[end..].starts_with('\n'))])
-    })
+    pem_blocks::split(pem).filter(Block::is_certificate).map(|block| block.text)
 }
 
 /// The first certificate and the issuers that follow it, each ending with a line break.

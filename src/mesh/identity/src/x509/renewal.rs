@@ -90,8 +90,7 @@ mod tests {
 
     use rustls::client::WebPkiServerVerifier;
     use rustls::client::danger::ServerCertVerifier as _;
-    use rustls_pki_types::pem::PemObject as _;
-    use rustls_pki_types::{CertificateDer, UnixTime};
+    use rustls_pki_types::UnixTime;
 
     use super::*;
 
@@ -99,13 +98,13 @@ mod tests {
 
     fn is_trusted(trusted: &str, served: &RenewableCertificate, now: Timestamp) -> bool {
         let mut roots = rustls::RootCertStore::empty();
-        for der in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
-            roots.add(der.unwrap()).unwrap();
+        for der in pem_blocks::read_certificates(trusted).unwrap() {
+            roots.add(der).unwrap();
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().unwrap();
         let pem = &served.server.as_ref().unwrap().certificate_pem;
-        let chain: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).map(Result::unwrap).collect();
+        let chain = pem_blocks::read_certificates(pem).unwrap();
         let at = UnixTime::since_unix_epoch(Duration::from_secs(now.as_second().unsigned_abs()));
         let host = HOST.try_into().unwrap();
         verifier.verify_server_cert(&chain[0], &chain[1..], &host, &[], at).is_ok()

@@ -213,8 +213,7 @@ fn root(pair: &CertificatePair) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rustls_pki_types::pem::PemObject as _;
-    use rustls_pki_types::{CertificateDer, UnixTime};
+    use rustls_pki_types::UnixTime;
 
     use super::*;
     use crate::client_tls::{Trust, server_verifier};
@@ -227,7 +226,7 @@ mod tests {
     }
 
     fn accepts(trusted: &str, served: &CertificatePair) -> bool {
-        let chain: Vec<_> = CertificateDer::pem_slice_iter(served.certificate_pem.as_bytes()).flatten().collect();
+        let chain = pem_blocks::read_certificates(&served.certificate_pem).unwrap();
         let at = UnixTime::since_unix_epoch(NOW.as_duration().unsigned_abs());
         let verifier = server_verifier(&Trust::Pem(trusted.to_owned())).unwrap();
         verifier.verify_server_cert(&chain[0], &chain[1..], &"cp".try_into().unwrap(), &[], at).is_ok()

@@ -217,7 +217,7 @@ fn the_issuer_of_a_certificate_is_the_subject_of_its_authority_byte_for_byte() {
         let subject = der.windows(old.len()).enumerate().filter(|(_, bytes)| *bytes == old).nth(1).unwrap().0;
         der[subject..][..old.len()].copy_from_slice(new);
         let pair =
-            CertificatePair { certificate_pem: encode_pem("CERTIFICATE", der.clone()), key_pem: key.serialize_pem() };
+            CertificatePair { certificate_pem: pem_blocks::encode("CERTIFICATE", &der), key_pem: key.serialize_pem() };
         let leaf =
             issue_workload(&Authority::load(&pair).unwrap(), &id(), KeyAlgorithm::P256, validity(None), now()).unwrap();
         let authority = X509Certificate::from_der(&der).unwrap().1;

@@ -378,6 +378,11 @@ reasons! {
         "a policy or a setting for requests selects a TCP port",
         "set the protocol of the port, or select HTTP ports with `sectionName`",
         "concepts/services.md#protocols";
+    /// Warning: a field has no effect, because of the protocol of a port or because of another field.
+    UnusedField = Warning:
+        "a field has no effect, because of the protocol of a port or because of another field",
+        "do what the message says, or remove the field",
+        "concepts/services.md#protocols";
     /// Warning: a stored resource protects less than it seems to, or than it would if it were written now.
     WeakerThanWritten = Warning:
         "a stored resource protects less than it seems to: a prefix admits longer names, a `deny` lets plaintext pass, or a switch disables a field",

@@ -43,6 +43,20 @@ impl KnownInstances {
             }
         }
     }
+
+    /// Replaces the entries of some parts of the table. A name that another part has given a new address keeps that.
+    pub fn replace(&mut self, removed: &Self, added: Self) {
+        for port in &removed.ports {
+            self.ports.remove(port);
+        }
+        for (name, address) in &removed.names {
+            if self.names.get(name) == Some(address) {
+                self.names.remove(name);
+            }
+        }
+        self.ports.extend(added.ports);
+        self.names.extend(added.names);
+    }
 }
 
 fn read_port_entry(word: &str) -> Option<SocketAddr> {

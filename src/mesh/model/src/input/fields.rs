@@ -21,7 +21,7 @@ const OBJECT_METADATA: &[&str] = &[
     "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences", "finalizers", "managedFields",
 ];
 
-/// The unknown fields, and the removed values, of a resource in the form of the REST API.
+/// The unknown fields, and the removed or missing values, of a resource in the form of the REST API.
 pub fn unknown_fields(kind: Kind, document: &Value) -> Violations {
     search_document(kind, document, kuma_2::with_command)
 }
@@ -59,7 +59,7 @@ pub fn unknown_object_fields(kind_name: &str, object: &Value) -> Violations {
     if kind.is_some_and(grants_access) {
         search.found.append(check_restrictions(object));
     }
-    search.object("metadata", &object["metadata"], &Schema::default(), OBJECT_METADATA);
+    search.object("metadata", &object["metadata"], Schema::any(), OBJECT_METADATA);
     search.envelope(object, schema, &["apiVersion", "kind", "metadata", "mesh", "spec", "status"]);
     search.found
 }
@@ -115,6 +115,10 @@ impl Search<'_> {
                 if let Some(advice) = kuma_2::VALUES.find(&format!("{}={text}", table_path(path))) {
                     self.found.add(path, format!("value '{text}' is not supported{}", hint(text, Some(advice), [])));
                 }
+            }
+            // It would get the default, which its author hardly meant.
+            (Value::Null, _) if schema.is_scalar() => {
+                self.found.add(path, "has no value: set one, or remove the field")
             }
             _ => {}
         }

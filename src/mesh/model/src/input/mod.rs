@@ -6,6 +6,7 @@
 mod duplicates;
 mod fields;
 mod kuma_2;
+mod resources;
 mod restrictions;
 mod suggestion;
 #[cfg(test)]
@@ -15,5 +16,6 @@ mod variables;
 pub use duplicates::duplicate_fields;
 pub use fields::{unknown_converted_fields, unknown_fields, unknown_keys, unknown_object_fields};
 pub use kuma_2::{kind_hint, kind_successor};
+pub use resources::{document_schema, find_kind, list_resources};
 pub use suggestion::{Successors, did_you_mean, hint, nearest};
 pub use variables::{unknown_variables, variable_names};

@@ -72,7 +72,7 @@ fn with_typos(schema: &Value, count: &mut usize) -> Value {
         return json!([with_typos(items, count)]);
     }
     if schema["type"] != "object" || schema["additionalProperties"]["type"] == "string" {
-        return Value::Null;
+        return json!(1);
     }
     *count += 1;
     let fields = schema["properties"].as_object().into_iter().flatten();

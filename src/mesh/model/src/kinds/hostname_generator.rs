@@ -8,7 +8,7 @@ use super::mesh_external_service::TypedExtension;
 use super::registered::{SpecType, plain};
 use super::rules::MUST_NOT_BE_EMPTY;
 use super::selector::LabelSelector;
-use crate::codec::Codec;
+use crate::codec::{Codec, Document};
 use crate::identifiers::names::dns_1123_subdomain;
 use crate::schema::derive_schema;
 use crate::templates::go_template::{Data, GoTemplate, ParseError, RenderError};
@@ -42,8 +42,20 @@ pub struct GeneratorSelector {
     pub mesh_multi_zone_service: Option<LabelSelector>,
 }
 
+impl HostnameGenerator {
+    /// The warning for its `extension`, if it has one.
+    pub fn explain_unused_field(&self) -> Option<&'static str> {
+        let why = "spec.extension has no effect: only proxies resolve these names, so write other DNS records yourself";
+        self.extension.as_ref().map(|_| why)
+    }
+}
+
 impl SpecType for HostnameGenerator {
     derive_schema!(HostnameGenerator);
+
+    fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
+        self.explain_unused_field().into_iter().map(str::to_owned).collect()
+    }
 
     fn check(&self, violations: &mut Violations) {
         let GeneratorSelector { mesh_service, mesh_external_service, mesh_multi_zone_service } = &self.selector;

@@ -30,7 +30,7 @@ pub enum HtpasswdError {
 /// # Errors
 /// If any line is invalid, so that no user is dropped in silence.
 pub fn read(text: &[u8]) -> Result<String, HtpasswdError> {
-    let text = String::from_utf8_lossy(text);
+    let text = text_files::decode_lossy(text);
     let mut users = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {

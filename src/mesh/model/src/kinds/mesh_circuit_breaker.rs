@@ -79,7 +79,7 @@ pub struct OutlierDetection {
     pub interval: Option<GoDuration>,
     /// How long an endpoint is ejected. It is multiplied by the number of consecutive ejections.
     pub base_ejection_time: Option<GoDuration>,
-    /// The maximum percentage of endpoints that are ejected at the same time.
+    /// The maximum percentage of endpoints that are ejected at the same time. Default: 10, but at least one endpoint.
     pub max_ejection_percent: Option<u32>,
     /// Counts connection errors and timeouts separately from error responses.
     pub split_external_and_local_errors: Option<bool>,

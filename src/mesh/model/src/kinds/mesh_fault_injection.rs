@@ -10,7 +10,7 @@ use super::policy_parts::{self, Rule, To};
 use super::registered::{SpecType, plain};
 use super::rules::{MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, not_negative, percentage};
 use super::target_ref::{self, RefKind, TargetRef};
-use crate::codec::{Codec, Document};
+use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
@@ -93,10 +93,6 @@ impl ResponseBandwidth {
 
 impl SpecType for MeshFaultInjection {
     derive_schema!(MeshFaultInjection);
-
-    fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
-        policy_parts::ignored_to(&self.to).into_iter().collect()
-    }
 
     fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();

@@ -108,7 +108,7 @@ pub struct GrpcCheck {
     pub disabled: Option<bool>,
     /// The service name in the health check request.
     pub service_name: Option<String>,
-    /// The `:authority` header of the request.
+    /// The `:authority` header of the request. Default: the name of the service, or that of an external endpoint.
     pub authority: Option<String>,
 }
 

@@ -370,6 +370,12 @@ pub struct MeshIdentityStatus {
 }
 
 impl MeshIdentityStatus {
+    /// Whether the control plane writes the conditions of this type. Other controllers may add theirs.
+    pub fn is_own(condition: &Condition) -> bool {
+        let own = ["Provider", "SpiffeIDProvider", "MeshTrustCreated", "Ready", ROTATION_FAILED, WAITING_FOR_TRUST];
+        own.contains(&&*condition.kind)
+    }
+
     /// The condition of a type.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.kind == kind)

@@ -116,7 +116,8 @@ impl SpecType for MeshRateLimit {
             (true, false) | (false, true) => {}
         }
         if !self.rules.is_empty() && target_ref::is_mesh(top) {
-            violations.add("spec.rules", MUST_NOT_BE_DEFINED);
+            let remedy = "to limit all proxies, add `targetRef: {kind: Dataplane}`";
+            violations.add("spec.rules", format!("{MUST_NOT_BE_DEFINED} for the whole mesh: {remedy}"));
         }
         for (i, rule) in self.rules.iter().enumerate() {
             for (j, one) in rule.matches.iter().enumerate() {
@@ -145,7 +146,7 @@ impl SpecType for MeshRateLimit {
                     "'spec.{path}.default.local.http.requestRate.status' must be 400 or higher. Please update your configuration."
                 )
             })
-            .chain(policy_parts::ignored_to(&self.to)).collect()
+            .collect()
     }
 }
 

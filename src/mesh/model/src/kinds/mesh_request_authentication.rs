@@ -192,8 +192,11 @@ impl JwtRule {
             }
             _ => {}
         }
-        let are_certificates = |all: Vec<pem::Pem>| !all.is_empty() && all.iter().all(|it| it.tag() == "CERTIFICATE");
-        if self.ca_cert.as_ref().is_some_and(|text| !pem::parse_many(text).is_ok_and(are_certificates)) {
+        let are_certificates = |text: &String| {
+            pem_blocks::split(text).all(|block| block.is_certificate())
+                && pem_blocks::read_certificates(text).is_ok_and(|all| !all.is_empty())
+        };
+        if !self.ca_cert.as_ref().is_none_or(are_certificates) {
             violations.add("caCert", "must have only certificates in PEM");
         }
         if self.refresh_interval.is_some_and(|it| it.is_negative() || it.to_std() < REFRESH_INTERVAL_MIN) {

@@ -37,7 +37,7 @@ pub struct RetryConf {
     pub tcp: Option<TcpRetry>,
     /// Retries of HTTP requests.
     pub http: Option<HttpRetry>,
-    /// Retries of gRPC requests.
+    /// Retries of gRPC requests, at ports with the protocol `grpc` or `http2`.
     pub grpc: Option<GrpcRetry>,
 }
 

@@ -14,8 +14,6 @@ use crate::identifiers::names::DNS_NAME_LEN_MAX;
 use crate::kinds::references::has_private_key;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 
 /// The CAs that proxies trust for a trust domain. A MeshIdentity usually generates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -125,12 +123,7 @@ impl SpecType for MeshTrust {
 
 /// Whether the first PEM block is complete, is base64 and holds no private key.
 fn is_public_pem(text: &str) -> bool {
-    const BEGIN: &str = "-----BEGIN ";
-    let Some((_, after)) = text.split_once(BEGIN) else { return false };
-    let Some((label, after)) = after.split_once("-----") else { return false };
-    let Some((body, _)) = after.split_once(&format!("-----END {label}-----")) else { return false };
-    let body: String = body.chars().filter(|c| !c.is_whitespace()).collect();
-    !label.ends_with("PRIVATE KEY") && STANDARD.decode(body).is_ok()
+    pem_blocks::split(text).next().is_some_and(|block| !block.is_private_key() && block.decode().is_ok())
 }
 
 pub(crate) const CODEC: Codec = with_status::<MeshTrust, MeshTrustStatus>();

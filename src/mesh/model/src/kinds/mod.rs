@@ -73,3 +73,5 @@ pub mod zone_insight;
 mod tests;
 
 pub use rules::PROTECTED_HEADER_WORDS_MAX;
+
+pub use registered::drop_nulls;

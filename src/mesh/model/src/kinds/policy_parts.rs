@@ -54,9 +54,3 @@ pub(crate) fn check_to<C>(
         violations.nest(&format!("spec.to[{i}].default"), check(item));
     }
 }
-
-/// A warning for the `to` of a policy that only acts on incoming traffic. Kuma accepts it too.
-pub(crate) fn ignored_to<C>(to: &[To<C>]) -> Option<String> {
-    let warning = "spec.to has no effect: select the destination's proxies with a targetRef of kind Dataplane, and use spec.rules";
-    (!to.is_empty()).then(|| warning.to_owned())
-}

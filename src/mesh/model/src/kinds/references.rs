@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use pem::{EncodeConfig, LineEnding, Pem};
+use pem_blocks::Block;
 use serde_json::Value;
 
 use crate::descriptor::Kind;
@@ -58,22 +58,19 @@ impl Material {
     }
 
     /// Takes this material out of a text and encodes it anew; `None` when there is none.
-    pub fn take(self, text: &[u8]) -> Option<String> {
-        let (is_wanted, limit): (fn(&Pem) -> bool, _) = match self {
-            Self::Certificates => (|block| block.tag() == "CERTIFICATE", usize::MAX),
-            Self::PrivateKey => (|block| block.tag().ends_with("PRIVATE KEY"), 1),
-            Self::Users => return htpasswd::read(text).ok(),
+    pub fn take(self, bytes: &[u8]) -> Option<String> {
+        let text = text_files::decode_lossy(bytes);
+        let blocks = match self {
+            Self::Certificates => Vec::from_iter(pem_blocks::split(&text).filter(Block::is_certificate)),
+            Self::PrivateKey => Vec::from_iter(pem_blocks::split(&text).find(Block::is_private_key)),
+            Self::Users => return htpasswd::read(bytes).ok(),
             Self::Token => {
-                let word = str::from_utf8(text).ok()?.trim();
+                let word = text.trim();
                 return (!word.is_empty() && word.bytes().all(|byte| byte.is_ascii_graphic())).then(|| word.to_owned());
             }
         };
-        let blocks = pem::parse_many(text).ok()?;
-        // Headers are left behind: only the content counts.
-        let taken = blocks.into_iter().filter(is_wanted).take(limit);
-        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        let encoded = taken.map(|block| pem::encode_config(&Pem::new(block.tag(), block.contents()), config));
-        Some(encoded.collect::<String>()).filter(|text| !text.is_empty())
+        let encoded = blocks.iter().map(|block| Some(pem_blocks::encode(block.label, &block.decode().ok()?)));
+        encoded.collect::<Option<String>>().filter(|text| !text.is_empty())
     }
 }
 
@@ -247,9 +244,13 @@ pub fn is_own_secret<'a>(secret: &Resource, identities: impl IntoIterator<Item =
 /// How the names of the Secrets begin that each have the key of an ACME account.
 pub const ACME_ACCOUNT_PREFIX: &str = "acme-account-";
 
+/// How the names of the Secrets begin that each have an unfinished ACME order, with the key of its certificate.
+pub const ACME_ORDER_PREFIX: &str = "acme-order-";
+
 /// Whether the control plane signs with a Secret because of its name alone: dataplane tokens, or requests to an ACME server.
 pub fn is_signing_key_name(key: &Key) -> bool {
-    key.kind == SECRET && [SIGNING_KEYS, ACME_ACCOUNT_PREFIX].iter().any(|prefix| key.name.starts_with(prefix))
+    key.kind == SECRET
+        && [SIGNING_KEYS, ACME_ACCOUNT_PREFIX, ACME_ORDER_PREFIX].iter().any(|prefix| key.name.starts_with(prefix))
 }
 
 /// Whether a Secret has a private key that the control plane has generated for its own use: a signing key, or the key of a CA.
@@ -333,6 +334,22 @@ mod tests {
             assert_eq!(material.take(text.as_bytes()), None, "{text}");
         }
         assert_eq!(Material::Certificates.take(&[0xff, 0xfe]), None);
+    }
+
+    #[test]
+    fn a_secret_may_come_from_a_file_of_windows() {
+        let users = "ada:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n";
+        for (material, clean) in [
+            (Material::Certificates, CERTIFICATE),
+            (Material::PrivateKey, KEY),
+            (Material::Token, "e.y.J"),
+            (Material::Users, users),
+        ] {
+            let saved = format!("\u{feff}{clean}\n").replace('\n', "\r\n");
+            for bytes in [saved.encode_utf16().flat_map(u16::to_le_bytes).collect(), saved.into_bytes()] {
+                assert_eq!(material.take(&bytes).as_deref(), Some(clean));
+            }
+        }
     }
 
     #[test]

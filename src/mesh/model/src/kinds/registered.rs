@@ -98,7 +98,7 @@ fn decode_proto<T: SpecType>(mut raw: Value) -> Result<Spec, DecodeError> {
 }
 
 /// Removes null fields. The free-form `metadata` of an insight keeps them.
-fn drop_nulls(value: &mut Value) {
+pub fn drop_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, field| !field.is_null());

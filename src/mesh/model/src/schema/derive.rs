@@ -45,7 +45,7 @@ pub(crate) use {derive_schema, scalar_schema};
 
 impl Schema {
     /// The schema of a type.
-    pub(crate) fn for_type<T: JsonSchema>() -> Self {
+    pub fn for_type<T: JsonSchema>() -> Self {
         let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
         Self::from_json(settings.into_generator().into_root_schema_for::<T>().as_value())
     }

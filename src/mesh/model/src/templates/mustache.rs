@@ -2,7 +2,8 @@
 //! variables.
 //!
 //! Variables are not escaped (the output is YAML, not HTML), so `{{ a }}`, `{{{ a }}}` and `{{& a }}`
-//! are the same. A missing variable renders as nothing. Partials and changed delimiters are refused.
+//! are the same. A variable without a value is refused, and so are partials and changed delimiters. Go's templates, such as the
+//! `{{ .Name }}` of a HostnameGenerator, pass unchanged.
 //!
 //! It is our own because the libraries escape HTML and read partials from the disk.
 
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// A template that cannot be rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("template line {line}: {reason}")]
+#[error("line {line}: {reason}")]
 pub struct TemplateError {
     /// Line of the tag at violation, from 1.
     pub line: usize,
@@ -18,109 +19,102 @@ pub struct TemplateError {
     pub reason: String,
 }
 
-/// A part of a parsed template.
-#[derive(Debug)]
-enum Node<'a> {
-    Text(&'a str),
-    Variable(&'a str),
-    Section { name: &'a str, inverted: bool, body: Vec<Node<'a>> },
-}
-
 /// Renders `template`; dotted names are looked up whole.
 ///
 /// # Errors
-/// Unclosed tags, unbalanced sections, partials and changed delimiters.
+/// Variables without a value, unclosed tags, unbalanced sections, partials and changed delimiters.
 pub fn render(template: &str, variables: &BTreeMap<String, String>) -> Result<String, TemplateError> {
-    let mut parser = Parser { template, position: 0 };
-    let nodes = parser.nodes(None)?;
+    let refuse = |at: usize, reason: String| TemplateError { line: template[..at].matches('\n').count() + 1, reason };
     let mut out = String::with_capacity(template.len());
-    write_nodes(&nodes, variables, &mut out);
-    Ok(out)
-}
-
-fn write_nodes(nodes: &[Node<'_>], variables: &BTreeMap<String, String>, out: &mut String) {
-    for node in nodes {
-        match node {
-            Node::Text(text) => out.push_str(text),
-            Node::Variable(name) => out.push_str(variables.get(*name).map_or("", String::as_str)),
-            Node::Section { name, inverted, body } => {
-                let truthy = variables.get(*name).is_some_and(|v| !v.is_empty() && v != "false");
-                if truthy != *inverted {
-                    write_nodes(body, variables, out);
+    let mut sections = Vec::<Section<'_>>::new();
+    let mut position = 0;
+    while let Some(at) = template[position..].find("{{").map(|offset| position + offset) {
+        let tag = Tag::read(&template[at..]).ok_or_else(|| refuse(at, "tag is not closed".to_owned()))?;
+        let name = tag.name;
+        let is_shown = sections.last().is_none_or(|section| section.is_shown);
+        let value = variables.get(name).map(String::as_str).filter(|value| !value.is_empty());
+        let is_in_comment = || template[..at].rsplit('\n').next().is_some_and(|it| it.trim_start().starts_with('#'));
+        let replacement = match tag.sigil {
+            Some('!') => "",
+            Some('>') => return Err(refuse(at, "partials are not supported".to_owned())),
+            Some('=') => return Err(refuse(at, "changing delimiters is not supported".to_owned())),
+            _ if !variables.contains_key(name) && !is_variable_name(name) => tag.text,
+            Some(sigil @ ('#' | '^')) => {
+                if let Some(given) = find_misspelling(name, template, variables) {
+                    let reason =
+                        format!("the variable {name} is not set, but {given} is: correct that, or set {name}=false");
+                    return Err(refuse(at, reason));
                 }
+                let is_true = value.is_some_and(|value| value != "false");
+                sections.push(Section { name, at, is_shown: is_shown && is_true == (sigil == '#') });
+                ""
             }
-        }
-    }
-}
-
-struct Parser<'a> {
-    template: &'a str,
-    position: usize,
-}
-
-impl<'a> Parser<'a> {
-    fn error(&self, at: usize, reason: impl Into<String>) -> TemplateError {
-        let line = self.template[..at].matches('\n').count() + 1;
-        TemplateError { line, reason: reason.into() }
-    }
-
-    /// Nodes up to the end, or up to the tag that closes `section` (its name and where it opened).
-    fn nodes(&mut self, section: Option<(&'a str, usize)>) -> Result<Vec<Node<'a>>, TemplateError> {
-        let mut nodes = Vec::new();
-        loop {
-            let rest = &self.template[self.position..];
-            let Some(open) = rest.find("{{") else {
-                if let Some((name, at)) = section {
-                    return Err(self.error(at, format!("section {name} is not closed")));
-                }
-                nodes.push(Node::Text(rest));
-                return Ok(nodes);
-            };
-            nodes.push(Node::Text(&rest[..open]));
-            let at = self.position + open;
-            let (sigil, name) = self.tag(at)?;
-            match sigil {
-                '!' => {}
-                '#' | '^' => {
-                    let body = self.nodes(Some((name, at)))?;
-                    nodes.push(Node::Section { name, inverted: sigil == '^', body });
-                }
-                '/' => match section {
-                    Some((opened, _)) if opened == name => return Ok(nodes),
-                    Some((opened, _)) => {
-                        return Err(self.error(at, format!("section {opened} is closed by {name}")));
-                    }
-                    None => return Err(self.error(at, format!("section {name} was not opened"))),
-                },
-                '>' => return Err(self.error(at, "partials are not supported")),
-                '=' => return Err(self.error(at, "changing delimiters is not supported")),
-                _ => nodes.push(Node::Variable(name)),
+            Some('/') => match sections.pop() {
+                Some(section) if section.name == name => "",
+                Some(section) => return Err(refuse(at, format!("section {} is closed by {name}", section.name))),
+                None => return Err(refuse(at, format!("section {name} was not opened"))),
+            },
+            _ if value.is_some() || !is_shown || is_in_comment() => value.unwrap_or(tag.text),
+            _ => {
+                let given = Vec::from_iter(variables.keys().map(String::as_str)).join(", ");
+                let optional = ["{{#", name, "}} and {{/", name, "}}"].concat();
+                let reason = format!(
+                    "the variable {name} has no value (given: {given}): set it, or put an optional part between {optional}"
+                );
+                return Err(refuse(at, reason));
             }
+        };
+        if is_shown {
+            out.extend([&template[position..at], replacement]);
         }
+        position = at + tag.text.len();
     }
+    match sections.pop() {
+        Some(section) => Err(refuse(section.at, format!("section {} is not closed", section.name))),
+        None => Ok(out + &template[position..]),
+    }
+}
 
-    /// Reads the tag that opens at `at`: its sigil (`v` for a variable) and its name.
-    fn tag(&mut self, at: usize) -> Result<(char, &'a str), TemplateError> {
-        let inner = &self.template[at + 2..];
-        let (inner, close, skipped) = match inner.strip_prefix('{') {
-            Some(inner) => (inner, "}}}", 3),
-            None => (inner, "}}", 2),
-        };
-        let Some(end) = inner.find(close) else {
-            return Err(self.error(at, "tag is not closed"));
-        };
-        self.position = at + skipped + end + close.len();
-        let tag = inner[..end].trim();
-        let sigil = tag.chars().next().filter(|c| "!#^/>=&".contains(*c) && skipped == 2);
-        let name = match sigil {
-            Some(sigil) => tag[sigil.len_utf8()..].trim(),
-            None => tag,
-        };
-        if name.is_empty() && sigil != Some('!') {
-            return Err(self.error(at, "tag is empty"));
-        }
-        Ok((sigil.unwrap_or('v'), name))
+/// A variable that the template does not use, and that differs by one letter from the missing variable of a section.
+fn find_misspelling<'a>(name: &str, template: &str, variables: &'a BTreeMap<String, String>) -> Option<&'a String> {
+    let is_used = |given: &str| {
+        template.match_indices("{{").any(|(at, _)| Tag::read(&template[at..]).is_some_and(|tag| tag.name == given))
+    };
+    let mut similar = variables.keys().filter(|given| strsim::osa_distance(name, given) == 1);
+    similar.find(|given| !variables.contains_key(name) && !is_used(given))
+}
+
+/// A section that is open.
+struct Section<'a> {
+    name: &'a str,
+    /// Where its tag starts.
+    at: usize,
+    is_shown: bool,
+}
+
+struct Tag<'a> {
+    /// All of it, with its braces.
+    text: &'a str,
+    sigil: Option<char>,
+    name: &'a str,
+}
+
+impl<'a> Tag<'a> {
+    /// Reads the tag at the start of a text; `None` if it is not closed.
+    fn read(text: &'a str) -> Option<Self> {
+        let close = if text.starts_with("{{{") { "}}}" } else { "}}" };
+        let end = text.find(close)?;
+        let inner = text[close.len()..end].trim();
+        let sigil = inner.chars().next().filter(|c| "!#^/>=&".contains(*c) && close == "}}");
+        Some(Self { text: &text[..end + close.len()], sigil, name: inner[sigil.map_or(0, char::len_utf8)..].trim() })
     }
+}
+
+/// Whether the content of a tag is a name, and no expression or keyword of Go's templates.
+fn is_variable_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_alphanumeric() || c == '_')
+        && name.chars().all(|c| c.is_alphanumeric() || "_.-/".contains(c))
+        && !["else", "end"].contains(&name)
 }
 
 #[cfg(test)]
@@ -141,8 +135,15 @@ mod tests {
     }
 
     #[test]
-    fn missing_variables_and_comments_are_nothing() {
-        check("[{{ missing }}{{! note }}]", "[]");
+    fn only_what_is_shown_needs_a_value() {
+        check("[{{#missing}}{{ missing }}{{/missing}}{{! note }}]", "[]");
+        check("  # port: {{ missing }}", "  # port: {{ missing }}");
+    }
+
+    #[test]
+    fn templates_of_go_pass_unchanged() {
+        let foreign = r#"{{ .Name }}.{{ label "a" }}{{ if .Zone }}z{{ else }}{{- .Mesh -}}{{ end }}{{/* note */}}"#;
+        check(&format!("{{{{ name }}}}: {foreign}"), &format!("web: {foreign}"));
     }
 
     #[test]
@@ -152,11 +153,15 @@ mod tests {
 
     #[test]
     fn violations_name_the_line() {
-        let none = BTreeMap::new();
-        let error = |t: &str| render(t, &none).unwrap_err().to_string();
-        assert_eq!(error("a\n{{ b"), "template line 2: tag is not closed");
-        assert_eq!(error("{{#a}}"), "template line 1: section a is not closed");
-        assert_eq!(error("{{/a}}"), "template line 1: section a was not opened");
-        assert_eq!(error("{{> p}}"), "template line 1: partials are not supported");
+        let variables = [("teams".to_owned(), "a".to_owned()), ("empty".to_owned(), String::new())].into();
+        let error = |t: &str| render(t, &variables).unwrap_err().to_string();
+        assert!(error("a\n{{ team }}").starts_with("line 2: the variable team has no value (given: empty, teams)"));
+        assert!(error("{{ empty }}").starts_with("line 1: the variable empty has no value"));
+        assert!(error("{{#taems}}a{{/taems}}").starts_with("line 1: the variable taems is not set, but teams is"));
+        assert_eq!(render("{{#team}}a{{/team}}{{teams}}", &variables).as_deref(), Ok("a"));
+        assert_eq!(error("a\n{{ b"), "line 2: tag is not closed");
+        assert_eq!(error("{{#a}}"), "line 1: section a is not closed");
+        assert_eq!(error("{{/a}}"), "line 1: section a was not opened");
+        assert_eq!(error("{{> p}}"), "line 1: partials are not supported");
     }
 }

@@ -39,7 +39,7 @@ fn aliases_and_merges_that_stand_for_much_are_refused() {
         let refused = read(&text).expect_err("it stands for 30000 entries").message;
         assert!(refused.contains("alias"), "{refused}");
     }
-    assert!(read(&"<<: {a: 1}\n".repeat(2000)).is_err());
+    assert!(read(&"<<: {a: 1}\n".repeat(10_001)).is_err());
     let long = format!("a: &a {}\n{}", "x".repeat(60_000), repeat("*a"));
     assert!(read(&long).is_err(), "it stands for 6 MB");
     assert!(read(&format!("{base}b: *a\nc: {{<<: *a}}\n")).is_ok());
@@ -65,21 +65,47 @@ fn merges_within_merges_do_not_multiply_their_content() {
 }
 
 #[test]
-fn long_tags_and_keys_that_are_no_scalars_do_not_reach_the_reader() {
+fn long_tags_and_keys_that_are_no_scalars_are_refused() {
     let long = "x".repeat(100);
     for (text, expected) in [
         (format!("a: &a !{long} 0\nb: *a"), "tag of at most"),
         (format!("a: !{long} []"), "tag of at most"),
         (format!("a: !<{long}> {{}}"), "tag of at most"),
         (format!("%TAG !e! tag:{long}\n---\na: !e!b 0"), "tag of at most"),
-        ("? ? ? {a, b}".to_owned(), "as the key at line 1"),
-        ("a: &a [1]\n*a : 2".to_owned(), "as the key at line 2"),
+        ("? ? ? {a, b}".to_owned(), "line 1: expected a text or a number as the key"),
+        ("a: &a [1]\n*a : 2".to_owned(), "line 2: expected a text or a number as the key"),
         ("- ".repeat(200), "depth of at most"),
+        (format!("a: &a {0}1{1}\nb: {0}*a{1}", "[".repeat(40), "]".repeat(40)), "line 2: expected a depth of at most"),
+        ("a: &a [*a]".to_owned(), "an anchor (&) that has ended"),
     ] {
-        let refused = read(&text).expect_err(&text).message;
+        let refused = read(&text).expect_err(&text).to_string();
         assert!(refused.contains(expected), "{text}: {refused}");
     }
     assert_eq!(read("\u{feff}a: &a !!str 1\n*a : [[b]]\n? c\n"), Ok(json!({"a": "1", "1": [["b"]], "c": null})));
+}
+
+#[test]
+fn what_is_ambiguous_is_refused_with_its_line_and_the_fix() {
+    for (text, expected) in [
+        ("a: 1\nport: 0443", "line 2: port: 0443 could be octal: write 443, or put a text in quotes"),
+        ("a:\n- 1\n- -08", "line 3: a: -08 could be octal: write -8"),
+        ("a: 1\nb: 2\na: 3", "line 3: duplicate key \"a\", which is in line 1 too: remove one"),
+        ("a: !secret", "line 1: unknown tag: put a text that starts with ! in quotes"),
+        ("a: {{ b }}", "line 1: expected a text or a number as the key"),
+        ("a: 1\n---\nb: 2", "line 3: expected one document, got 2"),
+    ] {
+        let refused = read_strict(text).expect_err(text).to_string();
+        assert!(refused.starts_with(expected), "{refused}");
+    }
+    assert_eq!(read_strict("{defaultMode: 0644, a: 0, b: 0.5}"), Ok(json!({"defaultMode": 420, "a": 0, "b": 0.5})));
+}
+
+#[test]
+fn a_field_is_found_by_its_path() {
+    let node = parse("a:\n  labels:\n    b.c/d: 1\n    b: 2\n  list:\n  - 1\n  - e: 1\n    f: 2\n").expect("valid");
+    for (path, line) in [("a.labels[\"b.c/d\"]", 3), ("a.labels.b", 4), ("a.list[1].f: why", 8), ("a.list[10]", 5)] {
+        assert_eq!(node.find_line(path), line, "{path}");
+    }
 }
 
 #[test]
@@ -195,7 +221,54 @@ proptest! {
     #[test]
     fn what_is_written_is_read_back(value in any_json()) {
         let text = to_string(&value);
+        prop_assert_eq!(&read_strict(&text), &Ok(value.clone()), "{}", text);
         prop_assert_eq!(read(&text), Ok(value), "{}", text);
+    }
+
+    #[test]
+    fn another_reader_agrees(value in any_json()) {
+        let text = to_string(&value);
+        prop_assert_eq!(read(&text).ok(), serde_saphyr::from_str(&text).ok(), "{}", text);
+    }
+
+    #[test]
+    fn documents_are_the_same_in_each_ordinary_form(values in proptest::collection::vec(any_json(), 1..4)) {
+        let documents = Vec::from_iter(values.into_iter().map(|value| json!({"a": value})));
+        let each = |write: fn(&Value) -> String| Vec::from_iter(documents.iter().map(write));
+        // JSON needs no escape for characters that YAML forbids, and no `?` before a long key.
+        let is_json_yaml = each(Value::to_string).concat().chars().all(|c| c < '\x7f') && !each(to_string).concat().contains("? ");
+        let mut forms = vec![
+            format!("%YAML 1.2\n---\n{}...\n", each(to_string).join("...\n---\n")),
+            each(to_string).join("-------- # next\n\u{feff}"),
+            each(to_string).join("---\n# nothing\n---\n").replace('\n', "\r\n"),
+        ];
+        if is_json_yaml {
+            forms.extend([each(Value::to_string).join("\n"), each(|value| format!("{value:#}")).concat()]);
+        }
+        for form in forms {
+            let read = parse_all(&form).and_then(|all| all.iter().map(|it| it.to_json(Schema::any())).collect());
+            prop_assert_eq!(read, Ok(documents.clone()), "{}", form);
+        }
+    }
+
+    #[test]
+    fn a_duplicate_key_is_refused_at_its_line(values in proptest::collection::vec(any_json(), 0..4)) {
+        let before = String::from_iter(values.into_iter().map(|value| to_string(&json!({"a": value})) + "---\n"));
+        let refused = parse_all(&format!("{before}{{\"b\": 1}}\n{{\"c\": 1,\n\"c\": 2}}")).expect_err("c");
+        prop_assert_eq!(refused.line, before.lines().count() + 3, "{}", refused);
+    }
+
+    #[test]
+    fn a_string_stays_as_it_was_written(text in "[0-9][0-9_.exo]{0,5}|no|On|y|true|-0[0-9]") {
+        let schema = crate::schema::map(crate::schema::string());
+        prop_assert_eq!(parse(&format!("a: {text}")).and_then(|it| it.to_json(&schema)), Ok(json!({"a": text})));
+    }
+
+    #[test]
+    fn any_text_is_read_or_refused(text in any_text()) {
+        if let Err(refused) = read_strict(&text) {
+            prop_assert!(refused.line <= text.split(['\r', '\n']).count() + 1, "{}", refused);
+        }
     }
 }
 
@@ -203,8 +276,8 @@ proptest! {
 fn anchors_within_anchors_do_not_multiply_their_content() {
     let opened: String = (0..30).map(|level| format!("&a{level} [")).collect();
     for count in [100, 10_000] {
-        let refused = read(&format!("{opened}{}{}", "1,".repeat(count), "]".repeat(30))).expect_err("30 copies");
-        assert!(refused.message.contains("anchor"), "{refused}");
+        let nested = read(&format!("{opened}{}{}", "1,".repeat(count), "]".repeat(30))).expect("anchors share nodes");
+        assert_eq!(nested.pointer(&"/0".repeat(29)), Some(&json!(vec![1; count])));
     }
 }
 

@@ -4,6 +4,8 @@
 
 use serde_json::{Map, Value};
 
+use super::scalar;
+
 /// A longer key, in bytes, is written as `? key`, as Go's tools do. Readers need not find the colon behind a key
 /// of more than 1024 characters otherwise.
 const SIMPLE_KEY_LEN_MAX: usize = 128;
@@ -188,47 +190,11 @@ fn is_plain(text: &str) -> bool {
 
 /// Whether a YAML 1.1 reader takes plain text for null, a boolean, a number or a date.
 fn reads_as_other_type(text: &str) -> bool {
-    const WORDS: &[&str] = &["", "~", "null", "true", "false", "yes", "no", "on", "off", "y", "n", "<<"];
-    let lower = text.to_ascii_lowercase();
-    let is_word =
-        WORDS.contains(&lower.as_str()) && (text == lower || text == text.to_ascii_uppercase() || is_capitalized(text));
-    is_word || is_number(text) || is_sexagesimal(text) || is_date(text)
-}
-
-fn is_capitalized(text: &str) -> bool {
-    let mut chars = text.chars();
-    chars.next().is_some_and(|c| c.is_ascii_uppercase()) && chars.all(|c| c.is_ascii_lowercase())
-}
-
-fn is_number(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
-    if matches!(unsigned, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") {
-        return true;
-    }
-    let Some(first) = unsigned.chars().next() else { return false };
-    if !first.is_ascii_digit() && first != '.' {
-        return false;
-    }
-    let digits: String = unsigned.chars().filter(|c| *c != '_').collect();
-    let radix = |prefix: &str, radix: u32| {
-        digits.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty() && rest.chars().all(|c| c.is_digit(radix)))
-    };
-    radix("0x", 16) || radix("0b", 2) || radix("0o", 8) || is_decimal(&digits)
-}
-
-/// `[0-9]*(\.[0-9]*)?([eE][-+]?[0-9]+)?` with at least one digit before the exponent.
-fn is_decimal(text: &str) -> bool {
-    let (mantissa, exponent) = match text.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, Some(exponent)),
-        None => (text, None),
-    };
-    let all_digits = |text: &str| text.chars().all(|c| c.is_ascii_digit());
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let exponent_fits = exponent.is_none_or(|exponent| {
-        let digits = exponent.strip_prefix(['-', '+']).unwrap_or(exponent);
-        !digits.is_empty() && all_digits(digits)
-    });
-    whole.len() + fraction.len() > 0 && all_digits(whole) && all_digits(fraction) && exponent_fits
+    text == "<<"
+        || !scalar::resolve(text).is_string()
+        || scalar::looks_like_number(text)
+        || is_sexagesimal(text)
+        || is_date(text)
 }
 
 /// `190:20:30`: sixties, which YAML 1.1 reads as a number.

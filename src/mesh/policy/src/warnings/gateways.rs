@@ -60,12 +60,9 @@ pub fn explain_unattached<'a>(
 }
 
 /// Warns of a write that takes a check from a route, as applying an older file would.
-pub(super) fn find_lost_check<'a>(
-    new: &Resource,
-    mut stored: impl Iterator<Item = &'a Arc<Resource>>,
-) -> Option<String> {
+pub(super) fn find_lost_check(new: &Resource, stored: &Resource) -> Option<String> {
     let after = new.spec::<MeshHttpRoute>()?;
-    let before = stored.find(|it| it.key == new.key)?.spec::<MeshHttpRoute>()?;
+    let before = stored.spec::<MeshHttpRoute>()?;
     let count = |route: &MeshHttpRoute, field: &str| route.list_access_fields().filter(|it| *it == field).count();
     let lost = before.list_access_fields().find(|field| count(after, field) < count(before, field))?;
     Some(format!("this removes {lost} from the route, so requests may pass without authorization"))

@@ -1,8 +1,8 @@
 //! Finds the SPIFFE IDs in a policy that no workload has, and the ID that was probably meant.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use model::kinds::matches::{SpiffeIdMatch, SpiffeMatchType};
 use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus};
@@ -16,12 +16,21 @@ use super::trust_domains::{NamedId, spiffe_ids};
 use crate::policy::Policy;
 
 /// The identities of the workloads of a mesh.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct KnownWorkloads {
     /// The trust domains whose workloads are known. `None` on a global control plane, which knows those of all zones.
     domains: Option<BTreeSet<String>>,
     /// The paths of their SPIFFE IDs.
     paths: BTreeSet<String>,
+    /// The results of [`Self::correct_typos`], which compares a path with all known ones. While a fleet starts, many policies name
+    /// the same missing workloads.
+    corrections: Mutex<HashMap<String, Option<String>>>,
+}
+
+impl PartialEq for KnownWorkloads {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.domains, &self.paths) == (&other.domains, &other.paths)
+    }
 }
 
 /// A SPIFFE ID in a policy that no known workload has. That is normal until the workload is deployed.
@@ -59,7 +68,7 @@ impl KnownWorkloads {
         let services = in_mesh(registry::MESH_SERVICE).filter_map(|it| it.spec::<MeshService>());
         let ids = services.flat_map(|service| &service.identities).filter_map(|it| SpiffeId::parse(&it.value).ok());
         paths.extend(ids.map(|id| id.path().to_owned()));
-        Self { domains: None, paths }
+        Self { domains: None, paths, corrections: Mutex::default() }
     }
 
     /// Adds a workload, also one of another zone.
@@ -68,6 +77,7 @@ impl KnownWorkloads {
             domains.insert(id.trust_domain().to_owned());
         }
         self.paths.insert(id.path().to_owned());
+        self.corrections = Mutex::default();
     }
 
     /// The IDs of a policy that are in a known trust domain, match no workload, and are similar to one that does.
@@ -82,7 +92,8 @@ impl KnownWorkloads {
             }
             // An external provider can issue IDs of any other form.
             let is_default = ["/workload/", "/ns/"].iter().any(|start| path.starts_with(start));
-            let nearest_path = self.correct_typos(path);
+            let mut corrections = self.corrections.lock().unwrap_or_else(PoisonError::into_inner);
+            let nearest_path = corrections.entry(path.to_owned()).or_insert_with(|| self.correct_typos(path)).clone();
             (is_denied && is_default || nearest_path.is_some()).then_some(UnknownWorkload { field, id, nearest_path })
         });
         unknown.take(VIOLATIONS_MAX).collect()
@@ -102,9 +113,11 @@ impl KnownWorkloads {
         let mut corrected = String::new();
         for segment in path.split('/').skip(1) {
             let parent = format!("{corrected}/");
-            let names: BTreeSet<_> = self.paths_under(&parent).filter_map(|rest| rest.split('/').next()).collect();
-            let name =
-                if segment.is_empty() || names.contains(segment) { segment } else { input::nearest(segment, names)? };
+            let is_known = segment.is_empty()
+                || self.has_path(&format!("{parent}{segment}"), false)
+                || self.has_path(&format!("{parent}{segment}/"), true);
+            let names = self.paths_under(&parent).filter_map(|rest| rest.split('/').next());
+            let name = if is_known { segment } else { input::nearest(segment, names)? };
             corrected = format!("{parent}{name}");
         }
         (corrected != path).then_some(corrected)

@@ -32,6 +32,16 @@ fn a_name_without_namespace_refers_to_the_own_one() {
 }
 
 #[test]
+fn a_port_is_found_by_its_number_only_while_its_name_is_unknown() {
+    for (section, port, expected) in
+        [("http", Some(81), "http"), ("former", Some(80), "80"), ("former", None, "former")]
+    {
+        let reference = json!({"kind": "MeshService", "labels": {"team": "x"}, "sectionName": section, "port": port});
+        assert_eq!(resolved("", reference, &[service("b", &["team=x"])]), Some(format!("kri_msvc_m___b_{expected}")));
+    }
+}
+
+#[test]
 fn the_oldest_of_several_destinations_is_used() {
     let mut services = vec![
         created(service("young", &["team=x"]), 20),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use postgres_store::{PostgresError, PostgresSettings, PostgresStore, PostgresTls, migrate};
+use postgres_store::{PostgresError, PostgresPassword, PostgresSettings, PostgresStore, PostgresTls, migrate};
 use sandbox::Postgres;
 use store::Store;
 use test_support::eventually;
@@ -14,7 +14,7 @@ pub(crate) fn settings(server: &Postgres) -> PostgresSettings {
         hosts: vec!["127.0.0.1".to_owned()],
         port: server.port(),
         user: "kuma".to_owned(),
-        password: Postgres::PASSWORD.to_owned(),
+        password: PostgresPassword::Text(Postgres::PASSWORD.to_owned()),
         database: "kuma".to_owned(),
         connect_timeout: Duration::from_secs(5),
         tls: PostgresTls::Disable,

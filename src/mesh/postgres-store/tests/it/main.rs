@@ -3,6 +3,7 @@
 mod conformance;
 mod faults;
 mod fixture;
+mod pooler;
 mod releases;
 mod rows;
 mod tls;

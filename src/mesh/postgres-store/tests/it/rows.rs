@@ -110,7 +110,11 @@ async fn only_an_unused_database_takes_an_import_and_only_kuma_3_schemas_are_ope
         assert!(open(&settings).await.unwrap_err().to_string().contains(expected), "{change}");
     }
     open(&PostgresSettings { tolerates_newer_schema: true, ..settings.clone() }).await?;
-    let error = open(&PostgresSettings { password: "typo".to_owned(), ..settings }).await.unwrap_err().to_string();
+    let password = postgres_store::PostgresPassword::File(server.write("own-password", "typo\n")?);
+    let from_file = PostgresSettings { password, tolerates_newer_schema: true, ..settings };
+    let error = open(&from_file).await.unwrap_err().to_string();
     assert!(error.contains("store.postgres.user") && !error.contains("typo"), "{error}");
+    server.write("own-password", &format!("\u{feff}{}\r\n", sandbox::Postgres::PASSWORD))?;
+    open(&from_file).await?;
     Ok(())
 }

@@ -23,8 +23,8 @@ pub enum Feature {
     CallReports,
     /// `kuma-dp` can withhold services from Envoy until their first use (Kuma's cannot).
     OnDemand,
-    /// Permissive TCP ports log the connections that end in the TLS inspector. The logger has a flag of its own, because adding it
-    /// would drain the listeners of a running proxy.
+    /// Permissive TCP ports log the connections that end in the TLS inspector, and the passthrough the names of hosts. These loggers
+    /// have a flag of their own, because adding them would drain the listeners of a running proxy.
     LossReports,
 }
 

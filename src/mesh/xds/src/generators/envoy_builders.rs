@@ -69,6 +69,14 @@ pub fn tls_inspector() -> ListenerFilter {
     }
 }
 
+/// Adds the inspector unless it is there. Without it, Envoy does not know the server name of a connection.
+pub(crate) fn ensure_tls_inspector(filters: &mut Vec<ListenerFilter>) {
+    let inspector = tls_inspector();
+    if filters.iter().all(|filter| filter.name != inspector.name) {
+        filters.push(inspector);
+    }
+}
+
 /// The listener filter after which other filters see the address that the client has called.
 pub(crate) fn original_dst() -> ListenerFilter {
     use envoy_types::pb::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
@@ -206,6 +214,12 @@ pub fn prefix_match(prefix: &str) -> RouteMatch {
     RouteMatch { path_specifier: Some(PathSpecifier::Prefix(prefix.to_owned())), ..Default::default() }
 }
 
+/// Matches a header that has exactly one of these values.
+pub(crate) fn match_any_value(name: &str, values: impl IntoIterator<Item = impl AsRef<str>>) -> HeaderMatcher {
+    let escaped = Vec::from_iter(values.into_iter().map(|value| regex::escape(value.as_ref())));
+    match_header(name, &escaped.join("|"))
+}
+
 /// A route to one cluster, without a timeout.
 pub fn cluster_route(matches: RouteMatch, cluster: &str) -> Route {
     let action = RouteAction {
@@ -239,15 +253,20 @@ pub fn static_cluster(name: &str, connect_timeout_s: i64, endpoint: Address) -> 
     }
 }
 
-/// A cluster for one host. Envoy resolves a name in the address family of the proxy.
+/// A cluster for one host. Envoy prefers the address family of the proxy.
 pub fn host_cluster(name: &str, host: &str, port: u16, proxy_address: &str) -> Cluster {
     let mut cluster = static_cluster(name, 5, crate::envoy::socket_address(host, port));
     if host.parse::<IpAddr>().is_err() {
         cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
         let is_ipv6 = proxy_address.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv6());
-        cluster.set_dns_lookup_family(if is_ipv6 { DnsLookupFamily::Auto } else { DnsLookupFamily::V4Only });
+        cluster.set_dns_lookup_family(choose_lookup_family(is_ipv6));
     }
     cluster
+}
+
+/// Envoy takes the addresses of the other family if a name has none of this one.
+pub(crate) fn choose_lookup_family(prefers_ipv6: bool) -> DnsLookupFamily {
+    if prefers_ipv6 { DnsLookupFamily::Auto } else { DnsLookupFamily::V4Preferred }
 }
 
 /// A cluster that connects to the original destination address.

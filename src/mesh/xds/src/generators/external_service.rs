@@ -59,6 +59,7 @@ pub fn external_destination(
         protocol,
         endpoints: endpoints(spec, &resource.meta.labels),
         tls,
+        route_hosts: Default::default(),
     })
 }
 

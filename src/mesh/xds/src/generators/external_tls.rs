@@ -71,10 +71,7 @@ impl ExternalTls {
     /// connection.
     pub(super) fn context(&self, address: &str, system_ca_path: &str) -> Result<UpstreamTlsContext, ExternalTlsError> {
         let dns_name = address.parse::<IpAddr>().is_err().then_some(address);
-        let server_name = match self.verify {
-            Verify::Secured | Verify::SkipCa => self.server_name.as_deref().or(dns_name),
-            Verify::SkipSan | Verify::SkipAll => dns_name,
-        };
+        let server_name = self.server_name.as_deref().or(dns_name);
         let mut common = CommonTlsContext { tls_params: Some(self.params()), ..Default::default() };
         if self.verify != Verify::SkipAll {
             common.tls_certificates = self.client_certificate.iter().map(certificate).collect();

@@ -56,9 +56,8 @@ pub fn trust_bundle_secret(cas: &BTreeMap<String, Vec<String>>) -> Option<Secret
 /// The same that trusts nobody. Without a secret Envoy would keep the former CAs, and it refuses an empty one. So this has the
 /// certificate of the proxy itself, which can sign nothing, for a domain that does not exist.
 pub fn no_trust_secret(chain_pem: &[u8]) -> Option<Secret> {
-    const END: &str = "-----END CERTIFICATE-----";
-    let (own, _) = std::str::from_utf8(chain_pem).ok()?.split_once(END)?;
-    trust_bundle_secret(&[("nobody.invalid".to_owned(), vec![format!("{own}{END}\n")])].into())
+    let own = pem_blocks::split(str::from_utf8(chain_pem).ok()?).next()?;
+    trust_bundle_secret(&[("nobody.invalid".to_owned(), vec![own.text.to_owned()])].into())
 }
 
 /// The cluster of the SPIRE agent on `socket_path`.

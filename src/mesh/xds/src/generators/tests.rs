@@ -302,7 +302,8 @@ fn egress(services: &[egress::ExternalDestination]) -> (ResourceSet, Vec<egress:
 fn external(name: &str, address: &str, tls: Option<ExternalTls>) -> egress::ExternalDestination {
     let protocol = if tls.is_some() { Protocol::Http } else { Protocol::Tcp };
     let endpoints = vec![endpoint(address, None)];
-    egress::ExternalDestination { kri: kri(MESH_EXTERNAL_SERVICE, "", name, "443"), protocol, endpoints, tls }
+    let kri = kri(MESH_EXTERNAL_SERVICE, "", name, "443");
+    egress::ExternalDestination { kri, protocol, endpoints, tls, route_hosts: Default::default() }
 }
 
 #[test]

@@ -8,7 +8,9 @@ use envoy_types::pb::envoy::config::core::v3::health_check::{HealthChecker, Http
 use envoy_types::pb::envoy::service::health::v3::{ClusterHealthCheck, HealthCheckSpecifier, LocalityEndpoints};
 use envoy_types::pb::envoy::r#type::v3::Int64Range;
 use model::address::is_ipv6;
-use model::kinds::dataplane::{Dataplane, Inbound, InboundState, ProbeRequest, RedirectState, ServiceProbe};
+use model::kinds::dataplane::{
+    Dataplane, Inbound, InboundState, ProbeMethod, ProbeRequest, RedirectState, ServiceProbe,
+};
 use settings::{SettingsTree, keys};
 
 use crate::bootstrap::ProxyMetadata;
@@ -20,14 +22,21 @@ use crate::proxy_builder::redirection_of;
 
 /// Address of Envoy's admin interface when it has a port.
 const LOOPBACK: &str = "127.0.0.1";
+/// An instance gets calls only after its first healthy report. While it starts, it therefore reports at this interval, and soon
+/// repeats the failed checks that its application does not notice.
+const START_REPORT_INTERVAL: Duration = Duration::from_millis(250);
+const START_CHECK_INTERVAL: Duration = Duration::from_millis(25);
+/// The interval of the checks of iptables rules that take no instance out of service.
+const RULES_NOTICE_INTERVAL: Duration = Duration::from_secs(5);
 /// The timeouts in a row that end a role by default. No other instance takes its calls, so one slow probe must not end it.
 const ROLE_TIMEOUTS: u32 = 3;
+const RULES_INSTALLED: &str = "rules:installed";
 /// The states of iptables rules, the worst first. Each has a cluster, and the path of a check that passes in that state.
 pub(super) const RULE_CHECKS: [(RedirectState, &str, &str); 4] = [
     (RedirectState::Missing, "rules:missing", ProbeRequest::RULES_MISSING_PATH),
     (RedirectState::Bypassed, "rules:bypassed", ProbeRequest::RULES_BYPASSED_PATH),
     (RedirectState::Repaired, "rules:repaired", ProbeRequest::RULES_REPAIRED_PATH),
-    (RedirectState::Installed, "rules:installed", ProbeRequest::RULES_INSTALLED_PATH),
+    (RedirectState::Installed, RULES_INSTALLED, ProbeRequest::RULES_INSTALLED_PATH),
 ];
 
 /// `dpServer.hds`: defaults for health checks that a Dataplane does not define.
@@ -124,6 +133,29 @@ pub fn pending_probes(dataplane: &Dataplane) -> Vec<(String, u16)> {
     probes.filter(|it| is_pending(it.inbound)).map(|it| (it.target.ip().to_string(), it.target.port())).collect()
 }
 
+/// The same as [`specifier`] for a proxy whose instance is about to get its first calls.
+pub fn specify_start(
+    dataplane: &Dataplane,
+    metadata: &ProxyMetadata,
+    settings: &HealthSettings,
+) -> HealthCheckSpecifier {
+    let report_interval = settings.report_interval.min(START_REPORT_INTERVAL);
+    let mut all = specifier(dataplane, metadata, &HealthSettings { report_interval, ..*settings });
+    let is_unnoticed = |planned: &PlannedProbe<'_>| {
+        planned.probe.interval.is_none() && planned.request().is_some_and(|it| it.method == ProbeMethod::Listening)
+    };
+    let probes = list_probes(dataplane).into_iter().filter(is_unnoticed).map(|it| probe_name(it.inbound, it.role));
+    let repeated = Vec::from_iter(probes.chain([ENVOY_ADMIN, RULES_INSTALLED].map(str::to_owned)));
+    let clusters = all.cluster_health_checks.iter_mut().filter(|cluster| repeated.contains(&cluster.cluster_name));
+    for check in clusters.flat_map(|cluster| &mut cluster.health_checks) {
+        if check.healthy_threshold.is_some_and(|successes| successes.value == 1) {
+            let usual = check.no_traffic_interval.replace(duration(START_CHECK_INTERVAL));
+            check.no_traffic_healthy_interval = check.no_traffic_healthy_interval.or(usual);
+        }
+    }
+    all
+}
+
 /// All health checks of a proxy.
 pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &HealthSettings) -> HealthCheckSpecifier {
     let admin_port = u16::try_from(metadata.admin_port).unwrap_or_default();
@@ -131,9 +163,7 @@ pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &Hea
         "" => socket_address(LOOPBACK, admin_port),
         path => pipe(path),
     };
-    // The first check fails, because Envoy still starts. Frequent reports are of no use if they repeat that result.
-    let no_traffic_interval = settings.no_traffic_interval.min(settings.report_interval);
-    let own = check(&ServiceProbe::default(), &HealthSettings { no_traffic_interval, ..*settings }, get("/ready"));
+    let own = check(&ServiceProbe::default(), settings, get("/ready"));
     let mut clusters = vec![cluster(ENVOY_ADMIN.to_owned(), admin, own)];
 
     let ask_agent = |name: String, probe: &ServiceProbe, path: &str| {
@@ -160,7 +190,19 @@ pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &Hea
         });
     }
     if has_watched_rules(dataplane) {
-        clusters.extend(RULE_CHECKS.map(|(_, name, path)| ask_agent(name.to_owned(), &ServiceProbe::default(), path)));
+        clusters.extend(RULE_CHECKS.map(|(state, name, path)| {
+            let mut asked = ask_agent(name.to_owned(), &ServiceProbe::default(), path);
+            let seldom = Some(duration(RULES_NOTICE_INTERVAL.max(settings.no_traffic_interval)));
+            for check in &mut asked.health_checks {
+                match state {
+                    RedirectState::Bypassed | RedirectState::Repaired => check.no_traffic_interval = seldom,
+                    // The check for missing rules takes precedence.
+                    RedirectState::Installed => check.no_traffic_healthy_interval = seldom,
+                    _ => {}
+                }
+            }
+            asked
+        }));
     }
     HealthCheckSpecifier { cluster_health_checks: clusters, interval: Some(duration(settings.report_interval)) }
 }

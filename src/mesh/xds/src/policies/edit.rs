@@ -11,6 +11,8 @@ use serde::de::DeserializeOwned;
 
 use super::Part;
 use crate::bootstrap::ProxyMetadata;
+use crate::envoy::core::Address;
+use crate::envoy::pipe;
 use crate::envoy::route::{Route, route::Action, route_action::ClusterSpecifier};
 use crate::envoy::tcp_proxy::{TcpProxy, tcp_proxy};
 use crate::envoy::tls::TlsParameters;
@@ -21,6 +23,7 @@ use crate::generators::tls::TlsIdentity;
 use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
 use crate::policies::authorizers::AuthorizationCheck;
+use crate::policies::otel::mesh_receiver::MeshReceiver;
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::{Origin, ResourceSet};
 
@@ -67,10 +70,15 @@ pub struct ProxyTraits<'a> {
     pub internal: &'a InternalAddresses,
     /// See [`ProxyMetadata::has_old_envoy`]. Unlike the metadata, policies can read it in every part.
     pub has_old_envoy: bool,
+    /// Whether its spans and logs name callers and requests. Those of other proxies stay as in Kuma, because a change would drain
+    /// their listeners.
+    pub has_named_telemetry: bool,
     /// The node metadata.
     pub metadata: &'a ProxyMetadata,
     /// The MeshOpenTelemetryBackends of the mesh.
     pub otel_backends: &'a [Arc<Resource>],
+    /// The receivers of its telemetry that are in the mesh.
+    pub receivers: &'a [MeshReceiver],
     /// See [`Self::value`].
     pub values: [&'a str; ProxyVariable::COUNT],
 }
@@ -115,6 +123,16 @@ impl<'a> ProxyTraits<'a> {
         let mut own = self.labels.clone();
         own.insert(labels::DISPLAY_NAME.to_owned(), workload.to_owned());
         Kri::new(&Key::new(registry::WORKLOAD, self.mesh, workload), &own).to_string()
+    }
+
+    /// `None` for a receiver of telemetry outside the mesh.
+    pub(crate) fn find_receiver(&self, host: &str, port: u16) -> Option<&'a MeshReceiver> {
+        self.receivers.iter().find(|it| it.address.host == host && it.address.port == port)
+    }
+
+    /// The socket that leads to a receiver.
+    pub(crate) fn locate_receiver(&self, receiver: &MeshReceiver) -> Address {
+        pipe(&self.socket(&receiver.name_socket()))
     }
 
     /// Path of a socket in the working directory of kuma-dp.

@@ -200,9 +200,11 @@ impl World {
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
             has_old_envoy: false,
+            has_named_telemetry: false,
             metadata: &shared.metadata,
             authorization_checks: &shared.authorization_checks,
             otel_backends: &shared.otel_backends,
+            receivers: &[],
         };
         ProxyTraits { values: shared.values.get_or_init(|| traits.own_values()).texts(), ..traits }
     }

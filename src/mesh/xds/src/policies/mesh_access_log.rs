@@ -15,7 +15,7 @@ use policy::InboundRules;
 use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads, UnappliedPolicies};
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::tcp_proxy::tcp_proxy::TcpAccessLogOptions;
-use crate::generators::envoy_builders::tls_inspector;
+use crate::generators::envoy_builders::ensure_tls_inspector;
 use crate::names;
 use crate::proxy_config::ProxyVariable;
 use crate::resource_set::{Chain, ListenerResource, Origin};
@@ -33,8 +33,6 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     ],
     edit,
 };
-
-const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
 fn edit(edit: &mut Edit<'_>) {
     inbounds(edit);
@@ -104,9 +102,8 @@ fn log_rules(
     }
     listener.chains.iter_mut().for_each(|chain| log_chain(chain, &loggers));
     let by_sni = rules.rules.iter().filter_map(|rule| rule.matched.as_ref()).any(|m: &Match| m.sni.is_some());
-    let filters = &mut listener.listener.listener_filters;
-    if by_sni && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
-        filters.push(tls_inspector());
+    if by_sni {
+        ensure_tls_inspector(&mut listener.listener.listener_filters);
     }
 }
 

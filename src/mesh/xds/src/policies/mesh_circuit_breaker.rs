@@ -14,7 +14,7 @@ use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::cluster::{Cluster, OutlierDetection};
 use crate::envoy::types::Percent;
-use crate::envoy::{UInt32Value, duration};
+use crate::envoy::{BoolValue, UInt32Value, duration};
 use crate::names;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
@@ -132,6 +132,8 @@ fn outlier_detection(conf: &Outliers) -> OutlierDetection {
         interval: span(conf.interval),
         base_ejection_time: span(conf.base_ejection_time),
         max_ejection_percent: conf.max_ejection_percent.map(number),
+        // With its default of 10 percent, Envoy would eject none of nine endpoints.
+        always_eject_one_host: conf.max_ejection_percent.is_none().then_some(BoolValue { value: true }),
         split_external_local_origin_errors: conf.split_external_and_local_errors.unwrap_or_default(),
         ..Default::default()
     };

@@ -67,7 +67,9 @@ fn filter(fault: &InjectedFault, matcher: Matcher) -> Any {
             fault_delay_secifier: Some(fault_delay::FaultDelaySecifier::FixedDelay(duration(delay.value.to_std()))),
         }),
         response_rate_limit: fault.response_bandwidth.as_ref().and_then(|bandwidth| {
-            let limit_kbps = bandwidth.kbps().filter(|limit| *limit > 0)?;
+            let kilobits = bandwidth.kbps().filter(|limit| *limit > 0)?;
+            // In spite of its name, Envoy's field is in KiB per second.
+            let limit_kbps = (kilobits as f64 * 1000.0 / 8.0 / 1024.0).round().max(1.0) as u64;
             let limit = fault_rate_limit::FixedLimit { limit_kbps };
             Some(FaultRateLimit {
                 percentage: percent(&bandwidth.percentage),
@@ -128,7 +130,7 @@ mod tests {
         assert_eq!(fault(1)["delay"], json!({"fixedDelay": "5s", "percentage": {"numerator": 50}}));
         assert_eq!(
             fault(1)["responseRateLimit"],
-            json!({"fixedLimit": {"limitKbps": "50000"}, "percentage": {"numerator": 1, "denominator": "MILLION"}})
+            json!({"fixedLimit": {"limitKbps": "6104"}, "percentage": {"numerator": 1, "denominator": "MILLION"}})
         );
         assert_eq!(filters[1]["typedConfig"]["xdsMatcher"], json!({}));
         let matcher = &filters[0]["typedConfig"]["xdsMatcher"]["matcherList"]["matchers"][0];

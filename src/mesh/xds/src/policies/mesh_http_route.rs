@@ -4,7 +4,7 @@
 
 pub(super) mod attempts;
 mod cors;
-mod filters;
+pub(crate) mod filters;
 pub(crate) mod gateway;
 pub(crate) mod matches;
 mod redirect_port;

@@ -1,5 +1,5 @@
 //! MeshLoadBalancingStrategy: load balancing between endpoints.
-//! Resource: Kuma `MeshLoadBalancingStrategy`. Touches: Cluster.lb_policy, RouteAction.hash_policy.
+//! Resource: Kuma `MeshLoadBalancingStrategy`. Touches: Cluster.lb_policy, RouteAction.hash_policy, TcpProxy.hash_policy.
 //!
 //! Its preferences for zones and near instances are part of the plan in [`crate::policies::locality`].
 
@@ -25,6 +25,7 @@ use crate::envoy::duration;
 use crate::envoy::route::route_action::{ClusterSpecifier, HashPolicy as EnvoyHashPolicy, hash_policy as envoy};
 use crate::envoy::route::weighted_cluster::RandomValueSpecifier;
 use crate::envoy::route::{Route, route::Action};
+use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{BoolValue, UInt32Value};
 use crate::policies::locality::weighs_localities;
 use crate::resource_set::{Origin, routes_mut};
@@ -115,6 +116,11 @@ fn outbound_routes(edit: &mut Edit<'_>) {
                 hash(route, conf.hash_policies.as_deref().unwrap_or_default());
             }
         }
+        for proxy in listener.tcp_proxies_mut() {
+            let own = rules.for_tcp(proxy, &destination);
+            let conf = edit.unapplied.to(own.as_ref().or(edit.rules.to.for_destination(&destination)));
+            conf.into_iter().for_each(|conf| hash_source(proxy, &conf));
+        }
         for host in listener.route_configs_mut().flat_map(|config| &mut config.virtual_hosts) {
             host.routes = std::mem::take(&mut host.routes).into_iter().flat_map(sessions::keep).collect();
         }
@@ -129,6 +135,7 @@ fn egress_routes(edit: &mut Edit<'_>) {
             let Some(conf) = edit.unapplied.to::<LoadBalancingConf>(edit.rules.to.for_destination(&destination)) else {
                 continue;
             };
+            chain.tcp_proxy_mut().into_iter().for_each(|proxy| hash_source(proxy, &conf));
             let Some(hcm) = chain.hcm_mut() else { continue };
             routes_mut(hcm).for_each(|route| hash(route, conf.hash_policies.as_deref().unwrap_or_default()));
         }
@@ -193,6 +200,16 @@ fn hash(route: &mut Route, policies: &[HashPolicy]) {
     {
         // Without this, the backend of a session could change by chance.
         weighted.random_value_specifier = Some(RandomValueSpecifier::UseHashPolicy(BoolValue { value: true }));
+    }
+}
+
+/// Of a TCP connection, only the source address can be hashed.
+fn hash_source(proxy: &mut TcpProxy, conf: &LoadBalancingConf) {
+    use crate::envoy::types::hash_policy::{PolicySpecifier, SourceIp};
+    let of_connections = conf.hash_policies.iter().flatten().filter(|it| it.kind == HashPolicyType::Connection);
+    if of_connections.filter_map(|it| it.connection.as_ref()?.source_ip).any(|is_hashed| is_hashed) {
+        let policy_specifier = Some(PolicySpecifier::SourceIp(SourceIp {}));
+        proxy.hash_policy = vec![crate::envoy::types::HashPolicy { policy_specifier }];
     }
 }
 

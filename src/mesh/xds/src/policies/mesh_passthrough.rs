@@ -53,6 +53,7 @@ fn replace_chains(edit: &mut Edit<'_>, matchers: &Matchers, family: IpFamily, na
     let mut clusters = Vec::new();
     for matcher in matchers.list.iter().filter(|matcher| matcher.is_of(family)) {
         made.push(chains::chain(matcher, edit.proxy.internal));
+        made.extend(chains::build_chain_for_tls(matcher, &matchers.list, edit.proxy.internal));
         clusters.extend(chains::clusters(matcher, edit.proxy.address));
     }
     if made.is_empty() {

@@ -2,6 +2,8 @@
 //! Resource: Kuma `MeshRateLimit`. Touches: network filters, HTTP filters and routes of inbounds and of
 //! zone proxies. Each Envoy counts for itself.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::kinds::matches::Match;
 use model::kinds::mesh_rate_limit::{LocalHttp, Rate, RateLimitConf};
 use model::registry;
@@ -17,9 +19,8 @@ use crate::envoy::network::local_ratelimit::v3::LocalRateLimit as TcpRateLimit;
 use crate::envoy::pack;
 use crate::envoy::route::Route;
 use crate::envoy::types::{FractionalPercent, HttpStatus};
-use crate::generators::envoy_builders::build_bucket;
-use crate::generators::envoy_builders::header_option;
-use crate::resource_set::{Chain, FilterStage, NetworkFilter, add_http_filter, routes_mut};
+use crate::generators::envoy_builders::{build_bucket, header_option, match_any_value};
+use crate::resource_set::{Chain, FilterStage, NetworkFilter, ResourceSet, add_http_filter, routes_mut};
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_RATE_LIMIT, edits: &[(Part::Inbounds, &[Reads::InboundRules])], edit };
@@ -28,7 +29,9 @@ const HTTP_FILTER: &str = FilterStage::RateLimit.name();
 const TCP_FILTER: &str = "envoy.extensions.filters.network.local_ratelimit.v3.LocalRateLimit";
 const HTTP_STAT_PREFIX: &str = "rate_limit";
 /// Prefix of the filter state that identifies the client.
-const NAMESPACE: &str = "kuma.mesh_rate_limit";
+pub(crate) const NAMESPACE: &str = "kuma.mesh_rate_limit";
+/// The `user-agent` of Envoy's health checks.
+const HEALTH_CHECKER: &str = "Envoy/HC";
 
 fn edit(edit: &mut Edit<'_>) {
     for inbound in edit.proxy.inbounds {
@@ -80,6 +83,22 @@ fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], unapp
     add(chain, NAMESPACE, &clients, limit_requests);
 }
 
+/// Lets health checks pass the request limits of inbounds. Any caller can imitate a check, so this is only for their `paths`, by port.
+pub(crate) fn exempt_health_checks(paths: &BTreeMap<u32, BTreeSet<&String>>, set: &mut ResourceSet) {
+    for listener in set.inbound_listeners_mut() {
+        let Some(own) = listener.address().and_then(|(_, port)| paths.get(&port.into())) else { continue };
+        let is_check = [match_any_value("user-agent", [HEALTH_CHECKER]), match_any_value(":path", own)];
+        for host in listener.route_configs_mut().flat_map(|config| &mut config.virtual_hosts) {
+            let with_exemptions = host.routes.drain(..).flat_map(|route| {
+                let mut exempt = route.clone();
+                exempt.r#match.get_or_insert_default().headers.extend(is_check.clone());
+                exempt.typed_per_filter_config.remove(HTTP_FILTER).map(|_| exempt).into_iter().chain([route])
+            });
+            host.routes = with_exemptions.collect();
+        }
+    }
+}
+
 /// The request limit of a conf, if it is set and not disabled.
 fn http_of(conf: &RateLimitConf) -> Option<(&LocalHttp, &Rate)> {
     let http = conf.local.as_ref()?.http.as_ref().filter(|http| http.disabled != Some(true))?;
@@ -124,6 +143,8 @@ fn request_limit(http: &LocalHttp, rate: &Rate) -> HttpRateLimit {
         stat_prefix: HTTP_STAT_PREFIX.to_owned(),
         status: answer.status.map(|code| HttpStatus { code: i32::try_from(code).unwrap_or_default() }),
         token_bucket: Some(build_bucket(rate)),
+        // gRPC clients would take the limit for an outage, and retry at once.
+        rate_limited_as_resource_exhausted: true,
         filter_enabled: Some(always("local_rate_limit_enabled")),
         filter_enforced: Some(always("local_rate_limit_enforced")),
         response_headers_to_add: added
@@ -141,7 +162,7 @@ mod tests {
     use super::*;
     use crate::policies::fixtures::{World, listener};
 
-    fn edited(rules: Value) -> crate::resource_set::ResourceSet {
+    fn edited(rules: Value) -> ResourceSet {
         let spec = json!({"targetRef": {"kind": "Dataplane"}, "rules": rules});
         World::new().policy(POLICY.kind, spec).edited_by(POLICY).0
     }
@@ -151,7 +172,7 @@ mod tests {
     }
 
     /// Tokens of each route; null for routes without a limit.
-    fn tokens(set: &crate::resource_set::ResourceSet) -> Vec<Value> {
+    fn tokens(set: &ResourceSet) -> Vec<Value> {
         let inbound = listener(set, "self_inbound_dp_80");
         let filters = inbound["filterChains"][0]["filters"].as_array().expect("filters").clone();
         let hcm = filters.last().expect("HTTP")["typedConfig"].clone();

@@ -7,6 +7,7 @@ pub(super) mod retry_policy;
 
 use model::kinds::mesh_retry::RetryConf;
 use model::registry;
+use policy::ResourceRule;
 
 use super::edit::RouteRules;
 use super::{Edit, Part, PolicyPlugin, Reads};
@@ -33,13 +34,24 @@ fn edit(edit: &mut Edit<'_>) {
             let mut routes = Vec::with_capacity(host.routes.len() * 2);
             for route in host.routes.drain(..) {
                 let own = rules.own(&route, &destination);
-                let conf =
-                    own.and_then(|rule| edit.unapplied.to::<RetryConf>(Some(&rule))).or_else(|| of_service.clone());
+                let conf = edit.unapplied.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone());
+                let rule = own.as_ref().or(edit.rules.to.for_destination(&destination));
+                if protocol == Protocol::Http2 && rule.is_some_and(|rule| has_written_grpc(rule)) {
+                    let mut of_grpc = route.clone();
+                    of_grpc.r#match.get_or_insert_default().grpc = Some(Default::default());
+                    routes.extend(retried(of_grpc, conf.as_deref(), Protocol::Grpc));
+                }
                 routes.extend(retried(route, conf.as_deref(), protocol));
             }
             host.routes = routes;
         }
     }
+}
+
+/// Whether a user has written the section `grpc`. That of the default policy must not replace a written `http`.
+fn has_written_grpc(rule: &ResourceRule) -> bool {
+    let mut written = rule.origin.iter().filter(|item| !item.policy.is_default);
+    written.any(|item| item.policy.spec.to.get(item.rule_index).is_some_and(|it| it.conf["grpc"].is_object()))
 }
 
 /// The route with its retry policy, after a route for the requests that have a different one.

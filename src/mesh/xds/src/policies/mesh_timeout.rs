@@ -87,7 +87,7 @@ impl Timeouts {
 
     fn edit_cluster(&self, cluster: &mut ClusterResource, protocol: Protocol) {
         cluster.cluster.connect_timeout = Some(duration(self.connection.to_std()));
-        if matches!(protocol, Protocol::Http | Protocol::Http2) {
+        if protocol.is_http() {
             let options = cluster.http_options_mut().common_http_protocol_options.get_or_insert_default();
             options.idle_timeout = Some(duration(self.idle.to_std()));
             options.max_stream_duration = Some(duration(self.max_stream.to_std()));

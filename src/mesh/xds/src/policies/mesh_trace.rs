@@ -3,9 +3,10 @@
 //! proxies; adds the cluster of the collector.
 
 mod collector;
+mod span_names;
 
 use model::kinds::int_or_string::IntOrString;
-use model::kinds::mesh_trace::{Sampling, Tag, TraceConf};
+use model::kinds::mesh_trace::{Sampling, Tag, TraceBackendType, TraceConf};
 use model::registry;
 
 use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads};
@@ -17,6 +18,7 @@ use crate::proxy_config::ProxyVariable;
 use crate::resource_set::Origin;
 use collector::Tracer;
 use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
+use span_names::SpanNames;
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TRACE,
@@ -48,8 +50,11 @@ fn edit(edit: &mut Edit<'_>) {
             (Origin::Ingress | Origin::Egress, _) => String::new(),
             _ => continue,
         };
+        let is_named = edit.proxy.has_named_telemetry && backend.kind != TraceBackendType::Datadog;
+        let names = is_named.then(|| SpanNames::for_listener(listener));
         for hcm in listener.hcms_mut() {
             trace(hcm, &conf, &tracer, &service, &suffix, edit.proxy);
+            names.iter().zip(&mut hcm.tracing).for_each(|(names, tracing)| names.add_to(tracing));
         }
     }
     // The cluster is added even without traced listeners, as in Kuma.

@@ -17,12 +17,10 @@ use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
-use crate::generators::envoy_builders::tls_inspector;
+use crate::generators::envoy_builders::ensure_tls_inspector;
 use crate::generators::tls::SecretSource;
 use crate::names::stat_name;
 use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
-
-const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_TRAFFIC_PERMISSION,
@@ -94,9 +92,8 @@ fn protect(listener: &mut ListenerResource, permissions: &PortPermissions) {
             chain.filters.insert(0, NetworkFilter::other("envoy.filters.network.rbac", pack(&rbac)));
         }
     }
-    let filters = &mut listener.listener.listener_filters;
-    if reads_server_name(permissions) && filters.iter().all(|filter| filter.name != TLS_INSPECTOR) {
-        filters.push(tls_inspector());
+    if reads_server_name(permissions) {
+        ensure_tls_inspector(&mut listener.listener.listener_filters);
     }
 }
 

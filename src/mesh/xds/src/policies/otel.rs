@@ -16,6 +16,8 @@ use crate::generators::envoy_builders::{http_options, static_cluster};
 use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, Origin};
 
+pub(crate) mod addresses;
+pub(crate) mod mesh_receiver;
 mod plan;
 
 pub(crate) use plan::publish;
@@ -23,7 +25,7 @@ pub(crate) use plan::publish;
 const SOCKET_PREFIX: &str = "kuma-otel-";
 const HTTPS_PORT: u16 = 443;
 const DEFAULT_PORT: u16 = 4317;
-const CONNECT_TIMEOUT_S: i64 = 5;
+pub(super) const CONNECT_TIMEOUT_S: i64 = 5;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -59,8 +61,8 @@ pub(super) struct Collector {
 
 impl Collector {
     /// The oldest backend with these labels.
-    pub(super) fn find(proxy: &ProxyTraits<'_>, reference: &OtelBackendRef) -> Option<Self> {
-        let candidates = proxy.otel_backends.iter().filter(|backend| {
+    pub(super) fn find(backends: &[Arc<Resource>], reference: &OtelBackendRef) -> Option<Self> {
+        let candidates = backends.iter().filter(|backend| {
             reference.labels.iter().flatten().all(|(key, value)| match key.as_str() {
                 labels::DISPLAY_NAME => display_name(backend) == value,
                 key => backend.label(key) == Some(value),

@@ -17,7 +17,7 @@ use crate::policies::failover::connections::CalledPort;
 use crate::policies::mesh_load_balancing_strategy::client_affinity;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{
-    self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, inbound_passthrough, otel,
+    self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, inbound_passthrough, mesh_rate_limit, otel,
 };
 use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
 use crate::resource_set::{CallerRules, ClusterResource, ListenerResource, Origin, ResourceSet};
@@ -53,6 +53,9 @@ impl ProxyContext<'_> {
             (problems.unmatched, problems.patched_len) = (Some(outcome.unmatched), outcome.added_len);
         }
         inbound_passthrough::lift_limits(set);
+        if part.has(Origin::Inbound) {
+            mesh_rate_limit::exempt_health_checks(&self.list_checked_paths(), set);
+        }
         self.add_failover(set);
         if part.has(Origin::Prometheus) {
             self.serve_metrics_to_pods(set);
@@ -78,7 +81,7 @@ impl ProxyContext<'_> {
         failover::connections::close_silent(describe, set);
         failover::connections::limit_age(self.rules.get(&registry::MESH_TIMEOUT), set);
         failover::marked_failures::mark(self.inputs.metadata.reports_calls(), set);
-        if !self.inputs.metadata.has_old_envoy() {
+        if !self.inputs.metadata.has_old_envoy() && !self.view.settings().is_standalone {
             failover::marked_failures::drain_after_unsent(set);
         }
         failover::retries::use_other_endpoints(set);

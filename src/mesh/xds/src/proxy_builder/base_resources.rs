@@ -23,7 +23,7 @@ use crate::generators::admin::{self, AdminCerts};
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
-use crate::generators::zone_proxy::egress::{self, EgressTraits};
+use crate::generators::zone_proxy::egress::{self, EgressTraits, ExternalDestination};
 use crate::generators::zone_proxy::ingress;
 use crate::mesh_cache::{EncodedPart, Problems};
 use crate::policies::Part;
@@ -40,15 +40,17 @@ impl ProxyContext<'_> {
     /// The base part is not shared, so its key leaves out the Dataplane and the inputs of the proxy.
     pub(super) fn base_key(&self) -> InputsHash {
         if !self.depends_on_others() {
-            return self.key(Part::Base, ());
+            return self.key(Part::Base, &self.receivers);
         }
-        let secrets = self.zone_origins.contains(&Origin::Egress).then(|| {
+        let of_egress = self.zone_origins.contains(&Origin::Egress).then(|| {
             // Identities decide which Secrets belong to the control plane.
             let secrets = self.view.list_kind(registry::SECRET).chain(self.view.identities());
-            digest(secrets.map(|it| (&it.key, &it.meta.labels, it.spec.json())).collect::<Vec<_>>())
+            let secrets = Vec::from_iter(secrets.map(|it| (&it.key, &it.meta.labels, it.spec.json())));
+            digest((secrets, self.view.policies().route_hosts().as_map()))
         });
         let direct_access = DirectAccess::for_proxy(self).map(|access| access.hash_inputs());
-        self.key(Part::ExtendedBase, (self.view.ports_version(), &self.trust_domains, secrets, direct_access))
+        let destinations = (self.view.ports_version(), direct_access, &self.receivers);
+        self.key(Part::ExtendedBase, (destinations, &self.trust_domains, of_egress))
     }
 
     pub(super) fn base_part(&self) -> EncodedPart {
@@ -66,6 +68,9 @@ impl ProxyContext<'_> {
         unapplied.extend(self.source_address_problems());
         if let Some(access) = DirectAccess::for_proxy(self) {
             set.append(access.generate());
+        }
+        for receiver in &self.receivers {
+            set.add_listener(receiver.build_listener(self.traits().locate_receiver(receiver)));
         }
         self.zone_ingress(&mut set);
         self.zone_egress(&mut set, unapplied);
@@ -170,7 +175,10 @@ impl ProxyContext<'_> {
             let Details::External(spec) = &destination.details else { continue };
             let Some(resource) = self.view.resource(&destination.key) else { continue };
             match external_destination(resource, spec, |name, takes| self.view.secret_material(name, takes)) {
-                Ok(service) => services.push(service),
+                Ok(service) => {
+                    let route_hosts = self.view.policies().route_hosts().list(&destination.key).cloned().collect();
+                    services.push(ExternalDestination { route_hosts, ..service });
+                }
                 Err(error) => {
                     unapplied.push(Fault {
                         key: destination.key.clone(),

@@ -17,6 +17,7 @@ use crate::envoy::http::router::v3::Router;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::tcp_proxy::tcp_proxy::ClusterSpecifier;
 use crate::envoy::{pack, seconds, unpack};
+use crate::generators::envoy_builders::ensure_tls_inspector;
 use crate::generators::gateway::FAILURE_NAMESPACE;
 use crate::names::{NO_DESTINATION_INBOUND, PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
@@ -24,6 +25,8 @@ use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet};
 
 /// Stands for the port that a connection has called.
 const LOCAL_PORT: &str = "%DOWNSTREAM_LOCAL_PORT%";
+/// Stands for the outside host that a caller has asked for. Many hosts can share one address.
+const SERVER_NAME: &str = "%REQUESTED_SERVER_NAME%";
 
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
 pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_declared_ports_only: bool) {
@@ -43,6 +46,9 @@ pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_d
                 continue;
             }
             (Origin::DirectAccess, ..) => (CallSide::Passthrough, String::new()),
+            _ if listener.name().starts_with(PASSTHROUGH_OUTBOUND) && metadata.has(Feature::LossReports) => {
+                (CallSide::Passthrough, SERVER_NAME.to_owned())
+            }
             _ if listener.name().starts_with(PASSTHROUGH_OUTBOUND) => (CallSide::Passthrough, String::new()),
             _ if listener.name().starts_with(PASSTHROUGH_INBOUND) => (CallSide::Inbound, OTHER_PORTS.to_owned()),
             _ => continue,
@@ -52,7 +58,7 @@ pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_d
             listener
                 .listener
                 .access_log
-                .push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, "", None) });
+                .push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, &port, None) });
         }
         // A TCP proxy logs a failed handshake itself, but an HTTP connection manager logs only requests.
         let is_strict =
@@ -66,8 +72,13 @@ pub(super) fn add_loggers(set: &mut ResourceSet, metadata: &ProxyMetadata, has_d
             let logger = build_logger(LogFormat::EarlyClose, side, LOCAL_PORT, Some(CallerField::Address));
             listener.listener.access_log.push(logger);
         }
+        let logs_server_name = listener.origin == Origin::Inbound && metadata.has(Feature::LossReports);
+        if logs_server_name && is_strict {
+            ensure_tls_inspector(&mut listener.listener.listener_filters);
+        }
+        let with_tls = if logs_server_name { CallerField::SpiffeIdWithServerName } else { CallerField::SpiffeId };
         for chain in listener.chains.iter_mut().filter(|chain| port != OTHER_PORTS || chain.terminates_tls()) {
-            let caller = if chain.terminates_tls() { CallerField::SpiffeId } else { CallerField::Address };
+            let caller = if chain.terminates_tls() { with_tls } else { CallerField::Address };
             let caller = matches!(side, CallSide::Inbound | CallSide::Egress).then_some(caller);
             let port = if side == CallSide::Egress { &chain.chain.name.clone() } else { &port };
             if let Some(hcm) = chain.hcm_mut() {
@@ -151,7 +162,9 @@ fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
 fn build_logger(format: LogFormat, side: CallSide, port: &str, caller: Option<CallerField>) -> AccessLog {
     let text = if port.starts_with(GATEWAY_PORT_PREFIX) {
         format.render(side, port, caller).replace("%RESP(", &format!("%DYNAMIC_METADATA({FAILURE_NAMESPACE}:"))
-    } else if port == LOCAL_PORT {
+    } else if port == SERVER_NAME && format == LogFormat::Request {
+        format.render(side, "%REQ(:AUTHORITY):260%", caller)
+    } else if port == LOCAL_PORT || port == SERVER_NAME {
         format.render(side, port, caller)
     } else {
         format.render(side, &port.replace('%', "%%"), caller)

@@ -23,10 +23,12 @@ use crate::mesh_cache::SharedParts;
 use crate::policies::ProxyTransition;
 use crate::policies::authorizers::{AuthorizationCheck, Authorizer};
 use crate::policies::mesh_proxy_patch::Patches;
+use crate::policies::otel::mesh_receiver::MeshReceiver;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::proxy_config::digest::InputsHash;
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
+use crate::view::scope::list_receivers;
 use crate::view::{DataplaneEntry, MeshView, Outbounds};
 
 /// A proxy, as generators and policies see it.
@@ -53,6 +55,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) trust_domains: BTreeSet<String>,
     pub(super) rules: ProxyRules,
     pub(super) otel_backends: Vec<Arc<Resource>>,
+    pub(super) receivers: Vec<MeshReceiver>,
     pub(super) zone_origins: BTreeSet<Origin>,
     pub(super) patches: Option<Arc<Patches>>,
     pub(super) values: Arc<ProxyValues>,
@@ -114,6 +117,7 @@ impl<'a> ProxyContext<'a> {
             upstream_tls,
             inbounds,
             authorization_checks: rules.list_authorization_checks(view, entry),
+            receivers: list_receivers(view, entry, &rules),
             zone_listeners: listeners,
             passthrough: None,
             on_demand: OnDemand::Unsupported,
@@ -197,8 +201,10 @@ impl<'a> ProxyContext<'a> {
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
             has_old_envoy: self.inputs.metadata.has_old_envoy(),
+            has_named_telemetry: self.inputs.metadata.reports_calls() && self.has(Feature::LossReports),
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,
+            receivers: &self.receivers,
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Inbounds of a proxy. Proxies with the same policies have inbounds that differ only in addresses and
 //! tags. These are generated once, and each proxy appends its own fields.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::is_ipv6;
+use model::registry::{MESH_HEALTH_CHECK, MESH_RATE_LIMIT};
 
 use super::assemble::Adapted;
 use super::context::ProxyContext;
@@ -40,6 +42,22 @@ impl ProxyContext<'_> {
             .then(|| MemoryBudget::for_proxy(&self.inputs.metadata))
     }
 
+    /// The paths that health checks request from a proxy with a rate limit, by the port of its inbound.
+    pub(super) fn list_checked_paths(&self) -> BTreeMap<u32, BTreeSet<&String>> {
+        let mut by_port = BTreeMap::<_, BTreeSet<_>>::new();
+        let has_limit = self.rules.get(&MESH_RATE_LIMIT).is_some_and(|rules| !rules.inbound.is_empty());
+        if has_limit && !self.view.policies().list_kind(MESH_HEALTH_CHECK).is_empty() {
+            let paths = self.view.policies().checked_paths();
+            by_port.extend(self.entry.spec.inbounds().iter().map(|it| (it.port, paths.list_common().collect())));
+            for (service, _, port) in self.view.list_served_ports(self.entry) {
+                let parents = self.view.list_multi_zone_services(&service.kri).map(|parent| &parent.key);
+                by_port.entry(port).or_default().extend(parents.chain([&service.key]).flat_map(|key| paths.list(key)));
+            }
+        }
+        by_port.retain(|_, paths| !paths.is_empty());
+        by_port
+    }
+
     pub(super) fn inbounds_key(&self) -> InputsHash {
         let inbounds = self.inbounds.iter().map(|inbound| {
             let binds_source = inbound.binds_source(self.is_transparent);
@@ -52,7 +70,8 @@ impl ProxyContext<'_> {
         let tags = (self.labels().is_empty(), self.patches.as_ref().map(|patches| patches.tag_matches(self.labels())));
         let own = self.are_own_fields_patched().then(|| (self.labels(), self.entry.resource.spec.json()));
         let inbounds = (inbounds.collect::<Vec<_>>(), &self.authorization_checks, self.budget_behind_gateway());
-        self.key(Part::Inbounds, (inbounds, self.is_transparent, &self.trust_domains, tags, own))
+        let checked = self.list_checked_paths();
+        self.key(Part::Inbounds, (inbounds, self.is_transparent, &self.trust_domains, tags, own, checked))
     }
 
     pub(super) fn inbound_part(&self, key: InputsHash) -> Adapted<EncodedPart> {

@@ -9,7 +9,6 @@
 
 mod apply_policies;
 mod assemble;
-mod authorizers;
 mod base_resources;
 mod call_log;
 mod context;
@@ -19,6 +18,7 @@ mod generate;
 mod inbounds;
 mod inputs;
 mod outbounds;
+mod own_calls;
 mod policy_inputs;
 mod proxy_cache;
 mod reachable_destinations;

@@ -12,9 +12,9 @@ use policy::backend::{self, Unresolved};
 
 use self::route_inputs::hash_route_inputs;
 use super::assemble::Adapted;
-use super::authorizers::share_authorizer;
 use super::context::ProxyContext;
 use super::gateway::GatewayInstance;
+use super::own_calls::{share_authorizer, share_service};
 use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
 use crate::mesh_cache::{
@@ -33,7 +33,7 @@ impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
         let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
         let gateway = GatewayInstance::for_proxy(self).map(|gateway| gateway.hash_inputs());
-        let destinations = (self.outbounds.hash, self.list_authorizers(), gateway);
+        let destinations = (self.outbounds.hash, self.list_authorizers(), &self.receivers, gateway);
         digest((destinations, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
@@ -90,6 +90,10 @@ impl ProxyContext<'_> {
         }
         for authorizer in self.list_authorizers() {
             each.extend(share_authorizer(self, authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
+        }
+        // Two addresses can lead to the same port.
+        for (name, port) in BTreeSet::from_iter(self.receivers.iter().map(|it| (it.name_cluster(), &it.port))) {
+            each.extend(share_service(self, &name, port).inspect(|it| problems.add(&it.encoded.problems)));
         }
         problems.unapplied.sort();
         problems.unapplied.dedup();

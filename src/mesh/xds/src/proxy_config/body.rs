@@ -69,6 +69,11 @@ impl Body {
         self.template.as_ref().map_or(&[], |template| &template.variables)
     }
 
+    /// Whether it has neither placeholders nor fields of one proxy.
+    pub fn is_same_for_all(&self) -> bool {
+        self.template.is_none() && self.own.is_empty()
+    }
+
     /// The message with its placeholders. See [`super::ProxyResource::bytes`] for what a proxy gets.
     pub fn bytes(&self) -> Cow<'_, [u8]> {
         if self.own.is_empty() {

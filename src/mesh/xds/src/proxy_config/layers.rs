@@ -50,7 +50,7 @@ impl Layer {
     }
 
     /// Calls `differs` for each name whose version differs, or that only one list has.
-    fn compare<'a>(&'a self, other: &'a Self, mut differs: impl FnMut(&'a Arc<str>)) {
+    pub fn compare<'a>(&'a self, other: &'a Self, mut differs: impl FnMut(&'a Arc<str>)) {
         if self.is_same(other) {
             return;
         }
@@ -116,7 +116,13 @@ impl TypeConfig {
         config
     }
 
-    pub(super) fn first_layer_address(&self) -> usize {
+    /// The layer that takes precedence. In a generated configuration it has the outbounds, which many proxies share.
+    pub fn first_layer(&self) -> &Layer {
+        &self.layers[0]
+    }
+
+    /// Identifies the first layer as long as that exists.
+    pub fn first_layer_address(&self) -> usize {
         self.layers[0].0.as_ref().map_or(0, |data| Arc::as_ptr(data).addr())
     }
 
@@ -198,16 +204,32 @@ impl TypeConfig {
 
     /// Names whose version differs, or that only one of both has, in order.
     pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
-        let mut names = self.listed_differently(other);
+        self.keep_different(other, self.listed_differently(other)).collect()
+    }
+
+    /// The names whose resource has another version in the other layer, or is in only one of both.
+    pub fn keep_different<'a>(
+        &'a self,
+        other: &'a Self,
+        names: Vec<&'a Arc<str>>,
+    ) -> impl Iterator<Item = &'a Arc<str>> {
         let version = |config: &Self, name: &str| config.get(name).map(|entry| entry.version);
-        names.retain(|name| version(self, name) != version(other, name));
-        names
+        names.into_iter().filter(move |name| version(self, name) != version(other, name))
     }
 
     /// The [`Self::differences`], and the names of resources that are equal but have moved to another layer, or have placeholders.
     pub(crate) fn listed_differently<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
+        self.list_from_layer(0, other)
+    }
+
+    /// Names that may differ for another reason than a difference of the first layers.
+    pub fn list_beyond_first_layer<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<str>> {
+        self.list_from_layer(1, other)
+    }
+
+    fn list_from_layer<'a>(&'a self, first: usize, other: &'a Self) -> Vec<&'a Arc<str>> {
         let mut names = Vec::new();
-        for (ours, theirs) in self.layers.iter().zip(&other.layers) {
+        for (ours, theirs) in self.layers.iter().zip(&other.layers).skip(first) {
             ours.compare(theirs, |name| names.push(name));
         }
         if self.values != other.values {

@@ -23,7 +23,7 @@ macro_rules! stages {
 stages! {
     /// Removes forged identities and addresses, before a later filter sets the true ones.
     ProtectedHeaders = "kuma.filters.http.protected_headers",
-    /// MeshRequestAuthentication. Permissions read the claims that it has verified.
+    /// MeshRequestAuthentication: the filter for tokens, and one for their audiences. Permissions read the claims that it has verified.
     Jwt = "kuma.filters.http.jwt",
     /// MeshTrafficPermission. No later filter sees a denied request.
     Rbac = "envoy.filters.http.rbac",
@@ -56,7 +56,7 @@ impl FilterStage {
 
     /// `None` for a filter that only a MeshProxyPatch can have added.
     pub(crate) fn from_filter(filter: &HttpFilter) -> Option<Self> {
-        let name = [Self::Authorization, Self::FaultInjection]
+        let name = [Self::Jwt, Self::Authorization, Self::FaultInjection]
             .map(Self::name)
             .into_iter()
             .find(|prefix| filter.name.starts_with(prefix));

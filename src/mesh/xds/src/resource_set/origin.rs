@@ -46,7 +46,7 @@ origins! {
     IdentitySpire = "mesh-identity-spire";
     /// Trust bundles.
     MeshTrust = "mesh-trust";
-    /// OpenTelemetry backends of MeshMetric.
+    /// The sockets that lead to receivers of telemetry in the mesh.
     OpenTelemetry = "open-telemetry";
     /// Backends of MeshAccessLog.
     MeshAccessLog = "meshaccesslog";

@@ -167,8 +167,10 @@ pub enum CloseReason {
     TooManyNames,
 }
 
-/// The start of `message`, at most [`MESSAGE_LEN_MAX`] bytes.
+/// The reason in `message`, at most [`MESSAGE_LEN_MAX`] bytes.
 pub(super) fn shorten(message: &str) -> Arc<str> {
+    // For a field outside its range, Envoy prints the whole resource first.
+    let message = message.rfind("Proto constraint validation failed (").map_or(message, |reason| &message[reason..]);
     let mut end = message.len().min(MESSAGE_LEN_MAX);
     while !message.is_char_boundary(end) {
         end -= 1;

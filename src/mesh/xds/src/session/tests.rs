@@ -376,6 +376,12 @@ fn long_refusals_are_cut_at_a_character() {
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], &"ü".repeat(4000));
     assert_eq!(session.rejections().next().expect("reported").message.len(), MESSAGE_LEN_MAX);
+    session.offer(3, config(&[(Cluster, "a", "2")]));
+    let sent = responses(&mut session);
+    let reason =
+        "Proto constraint validation failed (ClusterValidationError.DnsRefreshRate: value must be greater than 1ms)";
+    nack(&mut session, &sent[0], &format!("{}: {reason}", "name: \"a\"\n".repeat(200)));
+    assert_eq!(&*session.rejections().next().expect("reported").message, reason);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use prost::{Message, Name};
 
 use super::identities::AcceptedIdentities;
-use super::{http, renewal, request_checks, revocation};
+use super::{http, rate_limits, renewal, request_checks, revocation};
 use crate::bootstrap::ProxyMetadata;
 use crate::encode::encode;
 use crate::envoy::core::ExtensionConfigSource;
@@ -158,6 +158,7 @@ impl<'a> ChainSplit<'a> {
         let filter = if self.has_moved_http {
             http::limit_connection_age(&mut hcm);
             if self.origin == Origin::Inbound {
+                rate_limits::move_to_filters(&mut hcm, &mut routes);
                 renewal::renew_outdated_connections(&mut hcm, &mut routes, handshake);
             } else {
                 renewal::add_hook(&mut hcm);

@@ -10,7 +10,7 @@ use super::revocation::{intersect, list_covering};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::filter::ConfigType;
 use crate::envoy::listener::{FilterChain, Listener};
-use crate::names::{PASSTHROUGH_INBOUND, is_system, takes_calls};
+use crate::names::{PASSTHROUGH_INBOUND, is_service_in_mesh, is_system, takes_calls};
 use crate::proxy_config::{ChainGrants, ContentHash, ProxyConfig, ProxyResource, ResourceType};
 
 /// Connections of a listener that a change closes.
@@ -47,7 +47,7 @@ pub fn find_closures<'a>(pairs: impl IntoIterator<Item = [&'a ProxyConfig; 2]>) 
     let mut compared = BTreeMap::<(ContentHash, Option<ContentHash>), Vec<Closure>>::new();
     let of_proxy = |[before, after]: [&ProxyConfig; 2]| {
         let mut found = BTreeSet::new();
-        for old in list_replaced_listeners([before, after]) {
+        for old in list_replaced_listeners([before, after]).filter(|old| !is_renamed(*old, after)) {
             let new = after.get(ResourceType::Listener, &old.resource.name);
             let known = compared.entry((old.resource.hash, new.map(|new| new.resource.hash)));
             found.extend(known.or_insert_with(|| compare_listeners(old, new)).iter().cloned());
@@ -69,7 +69,22 @@ pub fn find_closures<'a>(pairs: impl IntoIterator<Item = [&'a ProxyConfig; 2]>) 
 /// The listeners for calls that the second configuration replaces or removes.
 pub fn list_replaced_listeners(configs: [&ProxyConfig; 2]) -> impl Iterator<Item = ProxyResource<'_>> {
     let [old, new] = configs.map(|config| config.resources(ResourceType::Listener));
-    old.differences(new).into_iter().filter(|name| !is_system(name)).filter_map(|name| old.get(name))
+    old.keep_different(new, old.listed_differently(new))
+        .filter(|name| !is_system(name))
+        .filter_map(|name| old.get(name))
+}
+
+/// Whether only the name of a service's port has changed. `kuma-dp` then keeps the listener.
+fn is_renamed(old: ProxyResource<'_>, after: &ProxyConfig) -> bool {
+    let name = &*old.resource.name;
+    let listeners = after.resources(ResourceType::Listener);
+    let is_removed = is_service_in_mesh(name) && listeners.get(name).is_none();
+    let Some(end) = name.match_indices('_').nth(5).filter(|_| is_removed).map(|(at, _)| at) else { return false };
+    let list_protocols = |listener| Vec::from_iter(take_chains(listener).1.values().map(is_http));
+    let mut others = listeners.list_with_prefix(&name[..=end]).into_iter();
+    others.any(|new| {
+        new.version.address_mark() == old.version.address_mark() && list_protocols(new) == list_protocols(old)
+    })
 }
 
 fn compare_grants(old: &ChainGrants, new: &ChainGrants) -> Option<ClosureCause> {

@@ -15,7 +15,7 @@ use crate::envoy::route::RouteConfiguration;
 use crate::envoy::{Any, UInt32Value, duration, is_packed, pack, required_ads_source, seconds, unpack};
 use crate::names::CONNECTION_MANAGER;
 use crate::proxy_config::ContentHash;
-use crate::resource_set::route_config_mut;
+use crate::resource_set::{FilterStage, route_config_mut};
 
 /// After this time a client is asked for a new connection, which gets the current settings. Running requests continue.
 const CONNECTION_AGE_S: i64 = 60;
@@ -51,7 +51,7 @@ pub(crate) fn take_routes(hcm: &mut HttpConnectionManager, name: &str) -> Option
 
 /// Moves the rules of the RBAC filter into the routes. Without these, the filter denies every request.
 pub(super) fn move_permissions(hcm: &mut HttpConnectionManager, routes: &mut RouteConfiguration) {
-    for filter in &mut hcm.http_filters {
+    for filter in hcm.http_filters.iter_mut().filter(|filter| is_rbac(filter)) {
         let Some(rbac) = config_of(filter).and_then(unpack::<Rbac>) else { continue };
         let deny_all = Rbac {
             rules: Some(Rules::default()),
@@ -68,7 +68,11 @@ pub(super) fn move_permissions(hcm: &mut HttpConnectionManager, routes: &mut Rou
 /// Whether Envoy can replace it in a running listener. Rules that are still in an RBAC filter need a drain.
 pub(super) fn is_replaceable(hcm: &HttpConnectionManager, has_moved_permissions: bool) -> bool {
     let mut filters = hcm.http_filters.iter().chain(hcm.upgrade_configs.iter().flat_map(|upgrade| &upgrade.filters));
-    filters.all(|filter| (has_moved_permissions && is_rbac(filter)) || config_of(filter).is_some_and(is_self_contained))
+    filters.all(|filter| {
+        has_moved_permissions && is_rbac(filter)
+            || checks_audiences(filter)
+            || config_of(filter).is_some_and(is_self_contained)
+    })
 }
 
 fn is_self_contained(config: &Any) -> bool {
@@ -125,8 +129,13 @@ pub(super) fn build_fallback(hcm: &HttpConnectionManager) -> HttpConnectionManag
     }
 }
 
+/// Whether it decides who may call.
 pub(super) fn is_rbac(filter: &HttpFilter) -> bool {
-    config_of(filter).is_some_and(is_packed::<Rbac>)
+    config_of(filter).is_some_and(is_packed::<Rbac>) && !checks_audiences(filter)
+}
+
+fn checks_audiences(filter: &HttpFilter) -> bool {
+    config_of(filter).is_some_and(is_packed::<Rbac>) && FilterStage::from_filter(filter) == Some(FilterStage::Jwt)
 }
 
 pub(super) fn config_of(filter: &HttpFilter) -> Option<&Any> {

@@ -6,7 +6,7 @@
 //! | what | sent by | an open connection |
 //! |---|---|---|
 //! | routes, and the permissions, token issuers and authorization services of HTTP ports | RDS | uses them for its next request |
-//! | the HTTP connection manager with its filters | ECDS | is replaced after its running requests |
+//! | the HTTP connection manager with its filters and request limits | ECDS | is replaced after its running requests |
 //! | the TCP proxy, the permissions of TCP ports, connection rate limits | ECDS | keeps the previous ones |
 //! | the identities that a TLS handshake accepts | SDS | is not affected |
 //! | a runtime key for each allowed caller | RTDS | is closed when its key is gone |
@@ -18,6 +18,7 @@ mod closures;
 mod http;
 mod identities;
 mod listener;
+mod rate_limits;
 mod renewal;
 mod request_checks;
 mod resend;

@@ -125,6 +125,14 @@ impl MeshView {
         self.users_of(&urgent.map(|destination| destination.kri.clone()).collect())
     }
 
+    /// The largest number of local endpoints of a port among the services whose endpoints differ from the `previous` view.
+    pub fn count_changed_endpoints(&self, previous: &Self) -> usize {
+        let changed = self.endpoints_changed_since(previous.endpoints_version()).into_iter().flatten();
+        let services = changed.flat_map(|kri| self.destinations.all_by_kri(kri));
+        let ports = services.filter_map(|it| self.endpoints_of(&it.key)).flat_map(|it| &it.ports);
+        ports.map(|port| port.local.endpoints.len()).max().unwrap_or(0)
+    }
+
     /// The destinations whose calls may end at one of these dataplanes.
     pub fn find_served(&self, dataplanes: &Touched) -> BTreeSet<Kri> {
         if *dataplanes == Touched::All || self.zone_proxies().any(|entry| dataplanes.contains(entry.name())) {
@@ -164,7 +172,7 @@ impl MeshView {
 }
 
 impl Search<'_> {
-    /// Marks the proxies that have a cluster for one of these destinations, also as the backend of a route.
+    /// Marks the proxies that have a cluster for one of these destinations, also as the backend of a route or for telemetry.
     fn touch_users(&mut self, destinations: &BTreeSet<Kri>, touched: &mut Touched) {
         self.touch_callers(destinations, touched);
         let view = self.view;
@@ -172,6 +180,9 @@ impl Search<'_> {
         let routes = backends.flat_map(|backend| view.policies.routes_to(&backend.labels));
         for route in routes.map(|route| (&route.resource.key, route)).collect::<BTreeMap<_, _>>().into_values() {
             self.touch_applying(route, Self::touch_callers, touched);
+        }
+        for sender in view.receivers.list_senders(destinations).into_iter().filter_map(|key| view.policies.get(key)) {
+            view.dataplanes.touch_selected(sender, touched);
         }
     }
 

@@ -33,7 +33,7 @@ const DISPLAY_NAME: &str = "kuma.io/display-name";
 pub struct DataplaneEntry {
     /// The stored resource.
     pub resource: Arc<Resource>,
-    /// Its spec, in which an inbound has HTTP while the callers of its generated service use that.
+    /// The stored spec, except that an inbound has HTTP while the callers of its generated service use HTTP.
     pub spec: Arc<Dataplane>,
     /// What policies can select it by.
     pub subject: Arc<ProxySubject>,

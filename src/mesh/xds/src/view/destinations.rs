@@ -44,6 +44,8 @@ pub struct Destination {
     /// Of two destinations with the same address, the newer one has it.
     pub creation_time: model::Timestamp,
     pub hostnames: Vec<String>,
+    /// Whether it is a Pod of a headless Service that the name of the Service leaves out.
+    pub is_hidden_from_dns: bool,
     /// Fields of its kind.
     pub details: Details,
 }
@@ -96,6 +98,8 @@ impl Destination {
             vips: vips.into_iter().filter(|vip| !vip.is_empty()).collect(),
             creation_time: resource.meta.creation_time,
             hostnames,
+            is_hidden_from_dns: ServiceEndpoints::from_service(resource)
+                .is_some_and(|listed| listed.pods.iter().any(|pod| pod.hidden_from_dns)),
             details,
         })
     }

@@ -3,6 +3,7 @@
 mod gateways;
 mod identities;
 mod protocols;
+mod servers;
 pub(super) mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,7 @@ use super::endpoints::{DestinationEndpoints, EndpointResolver, ServiceInstances,
 use super::identities::zone_egresses;
 use super::policies::PolicyChanges;
 use super::reduced::ReducedViews;
-use super::scope::ScopeChanges;
+use super::scope::{Receivers, ScopeChanges};
 use super::vips::{addressing, is_headless, with_confirmed_addresses};
 use super::{MeshView, Touched, ViewSettings, affected};
 
@@ -71,6 +72,8 @@ struct Fold<'a> {
     policies: BTreeMap<Kind, PolicyChanges>,
     /// Whether a destination changed, apart from endpoints.
     has_new_destinations: bool,
+    /// Whether a MeshOpenTelemetryBackend has changed.
+    has_new_collectors: bool,
     /// Whether the zone egresses may have changed.
     are_egresses_stale: bool,
     /// Whether the record of the transition has changed, or a resource that it is compared with.
@@ -91,6 +94,7 @@ impl<'a> Fold<'a> {
             targets: BTreeSet::new(),
             policies: BTreeMap::new(),
             has_new_destinations: false,
+            has_new_collectors: false,
             are_egresses_stale: false,
             is_transition_stale: false,
             for_scopes: ScopeChanges::default(),
@@ -131,7 +135,10 @@ impl<'a> Fold<'a> {
             }
             kind if kind == registry::MESH_ROLLOUT => {}
             // An OpenTelemetry backend. Any policy may refer to it.
-            _ => self.touched = Touched::All,
+            _ => {
+                self.has_new_collectors = true;
+                self.touched = Touched::All;
+            }
         }
     }
 
@@ -382,7 +389,13 @@ impl<'a> Fold<'a> {
             self.view.versions.change_endpoints(self.changed.iter().cloned().collect());
         }
         self.view.reduced = ReducedViews::default();
+        self.view.receivers = if self.has_new_collectors {
+            Receivers::read_all(&self.view, &self.changed)
+        } else {
+            Receivers::update(&self.view, &policies, &self.changed)
+        };
         self.touch_gateway_backends(&policies);
+        self.touch_servers(&policies);
         self.for_scopes.apply(&policies, self.before, &mut self.view, &mut self.touched);
         for view in [self.before, &self.view] {
             affected::touch(view, &self.changed, &policies, &mut self.touched);

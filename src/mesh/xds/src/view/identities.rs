@@ -8,7 +8,7 @@ use model::kinds::dataplane::{ListenerState, ListenerType, select_endpoints};
 use model::kinds::mesh_identity::{MeshIdentity, accepted_id, best_match, selects};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::{Labels, Resource};
-use pem::{EncodeConfig, LineEnding, Pem};
+use pem_blocks::{Block, CERTIFICATE};
 
 use super::MeshView;
 
@@ -70,22 +70,21 @@ pub(super) fn trusted_cas(trusts: &OrdMap<Arc<str>, Arc<Trust>>) -> BTreeMap<Str
 /// The certificates and revocation lists of a bundle, encoded again; `None` without a certificate, or if it has anything that
 /// is neither.
 pub(super) fn certificates(bundle: &CaBundle) -> Option<String> {
-    const CERTIFICATE: &str = "CERTIFICATE";
-    // The parser takes an empty line for the end of headers.
-    let lines: Vec<_> = bundle.pem.as_ref()?.value.lines().filter(|line| !line.trim().is_empty()).collect();
-    let blocks = pem::parse_many(lines.join("\n")).ok()?;
-    let encoded = |block: &Pem| {
-        let rest = match block.tag() {
-            CERTIFICATE | "X509 CERTIFICATE" => x509_parser::parse_x509_certificate(block.contents()).ok()?.0,
+    // A stored bundle may end with the start of a block, and its other CAs must stay trusted.
+    let blocks =
+        Vec::from_iter(pem_blocks::split(&bundle.pem.as_ref()?.value).filter(|it| it.text.contains("-----END")));
+    let encoded = |block: &Block<'_>| {
+        let der = block.decode().ok()?;
+        let rest = match block.label {
+            CERTIFICATE | "X509 CERTIFICATE" => x509_parser::parse_x509_certificate(&der).ok()?.0,
             // OpenSSL's settings for the certificate follow it.
-            "TRUSTED CERTIFICATE" => x509_parser::parse_x509_certificate(block.contents()).ok().map(|_| &[][..])?,
-            "X509 CRL" => x509_parser::parse_x509_crl(block.contents()).ok()?.0,
+            "TRUSTED CERTIFICATE" => x509_parser::parse_x509_certificate(&der).ok().map(|_| &[][..])?,
+            "X509 CRL" => x509_parser::parse_x509_crl(&der).ok()?.0,
             _ => return None,
         };
-        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        rest.is_empty().then(|| pem::encode_config(&Pem::new(block.tag(), block.contents()), config))
+        rest.is_empty().then(|| pem_blocks::encode(block.label, &der))
     };
-    blocks.iter().any(|block| block.tag().ends_with(CERTIFICATE)).then(|| blocks.iter().map(encoded).collect())?
+    blocks.iter().any(|block| block.label.ends_with(CERTIFICATE)).then(|| blocks.iter().map(encoded).collect())?
 }
 
 /// The zone egresses that get calls, ordered by dataplane name.

@@ -17,7 +17,7 @@ use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
 use super::fold::transition::MeshTransition;
 use super::reduced::ReducedViews;
-use super::scope::{AccessTable, MeshedInstances, ScopeGroups, ServiceAddresses};
+use super::scope::{AccessTable, MeshedInstances, Receivers, ScopeGroups, ServiceAddresses};
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
 use super::{fold, identities, staged, vips};
 use crate::mesh_cache::versions::Versions;
@@ -54,6 +54,7 @@ pub struct MeshView {
     pub(super) policies: Arc<Policies>,
     pub(super) scopes: ScopeGroups,
     pub(super) instances: MeshedInstances,
+    pub(super) receivers: Receivers,
     /// Who may call each destination; `None` unless a MeshScope has the mode `Permitted`.
     pub(super) access: Option<AccessTable>,
     /// Computed on first use.
@@ -90,6 +91,7 @@ impl MeshView {
             policies: Arc::default(),
             scopes: ScopeGroups::default(),
             instances: MeshedInstances::default(),
+            receivers: Receivers::default(),
             access: None,
             service_addresses: Arc::default(),
             vips: Arc::default(),
@@ -410,6 +412,7 @@ impl MeshView {
             ("zone egresses", self.zone_egresses == other.zone_egresses),
             ("scopes", self.scopes.is_same(&other.scopes)),
             ("instances", self.instances.by_dataplane == other.instances.by_dataplane),
+            ("receivers of telemetry", self.receivers == other.receivers),
             ("permitted callers", self.access == other.access),
             ("policies", policies(self) == policies(other)),
             ("invalid", self.invalid == other.invalid),

@@ -1,5 +1,7 @@
 //! The policies of a mesh and their rules.
 
+mod caller_settings;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -9,6 +11,8 @@ use policy::backend::list_in_policy;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 use policy::{MeshRules, Policy, PolicySet, PolicyTargets};
+
+use self::caller_settings::TextsByService;
 
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
@@ -28,12 +32,17 @@ pub struct Policies {
     routes: OrdMap<Key, Route>,
     /// Routes, by the labels of their backends.
     by_backend: SelectorIndex<Key>,
+    /// See [`Self::checked_paths`]. It is made when first asked for.
+    checked_paths: Arc<OnceLock<TextsByService>>,
+    /// The same for [`Self::route_hosts`].
+    route_hosts: Arc<OnceLock<TextsByService>>,
 }
 
 impl Policies {
     /// The same policies with other destinations. `changed` has the old and the new versions of those that differ.
     pub(super) fn with_destinations(&self, destinations: PolicyTargets, changed: &[PolicyTargets]) -> Self {
         let mut next = Self { destinations: Arc::new(destinations), ..self.clone() };
+        (next.checked_paths, next.route_hosts) = Default::default();
         for (kind, set) in &self.sets {
             if changed.iter().any(|targets| set.refers_to(targets)) {
                 next.rules_by_kind.insert(*kind, Arc::default());
@@ -58,6 +67,9 @@ impl Policies {
         };
         let after = changed(&set);
         let mut next = self.clone();
+        if [registry::MESH_HEALTH_CHECK, registry::MESH_HTTP_ROUTE].contains(&kind) {
+            (next.checked_paths, next.route_hosts) = Default::default();
+        }
         for (route, backends) in changes.keys().filter_map(|key| next.routes.remove(key)) {
             backends.iter().for_each(|labels| next.by_backend.remove(&route.resource.key, labels));
         }
@@ -122,6 +134,23 @@ impl Policies {
 
     pub fn get(&self, key: &Key) -> Option<&Arc<Policy>> {
         self.sets.get(&key.kind)?.policies().iter().find(|policy| policy.resource.key == *key)
+    }
+
+    /// The paths that health checks request.
+    pub(crate) fn checked_paths(&self) -> &TextsByService {
+        let policies = self.list_kind(registry::MESH_HEALTH_CHECK);
+        self.checked_paths.get_or_init(|| TextsByService::collect_checked_paths(policies, &self.destinations))
+    }
+
+    /// The values of `Host` that routes set for external services.
+    pub(crate) fn route_hosts(&self) -> &TextsByService {
+        let policies = self.list_kind(registry::MESH_HTTP_ROUTE);
+        self.route_hosts.get_or_init(|| TextsByService::collect_route_hosts(policies, &self.destinations))
+    }
+
+    /// All policies of a kind.
+    pub fn list_kind(&self, kind: Kind) -> &[Arc<Policy>] {
+        self.sets.get(&kind).map_or(&[], |set| set.policies())
     }
 
     /// Routes that may send traffic to a destination with these labels.

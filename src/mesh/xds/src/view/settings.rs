@@ -27,6 +27,8 @@ pub enum Mode {
 pub struct ViewSettings {
     pub zone: Arc<str>,
     pub mode: Mode,
+    /// Whether the zone has no global control plane, so that no call comes from another zone.
+    pub is_standalone: bool,
     /// Whether the zone runs on Kubernetes. Its dataplanes are Pods, or machines that have joined it.
     pub kubernetes: bool,
     /// Source addresses that count as internal.
@@ -61,6 +63,7 @@ impl ViewSettings {
         Self {
             zone: tree.zone_name().into(),
             mode: if tree.is_global() { Mode::Global } else { Mode::Zone },
+            is_standalone: !tree.is_global() && tree.get(keys::ZONE_GLOBAL_ADDRESS).is_empty(),
             kubernetes: tree.is_on_kubernetes(),
             internal_addresses: if tree.get(keys::IPAM_TRUST_FORWARDED_FOR) {
                 InternalAddresses::parse(&tree.get(keys::IPAM_KNOWN_INTERNAL_CIDRS))

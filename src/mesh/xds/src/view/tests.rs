@@ -3,9 +3,11 @@
 
 mod authorizers;
 mod cost;
+mod every_field;
 mod faults;
 mod listed;
 mod reasons;
+mod receivers;
 mod replicated;
 mod staged;
 

@@ -49,7 +49,8 @@ impl Outbounds {
         }
         let kept: BTreeSet<_> = owners.into_values().collect();
         let destinations = list.iter().filter_map(|outbound| all.by_kri(&outbound.destination));
-        let hostnames = digest(destinations.map(|it| (it.vips.first(), &it.hostnames)).collect::<Vec<_>>());
+        let hostnames =
+            digest(destinations.map(|it| (it.vips.first(), &it.hostnames, it.is_hidden_from_dns)).collect::<Vec<_>>());
         let mut listeners = Vec::new();
         let mut names_only = Vec::new();
         for (index, outbound) in list.into_iter().enumerate() {
@@ -71,12 +72,13 @@ pub(crate) fn vip_outbounds(destination: &Destination, ports: &[Port]) -> impl I
 
 /// All of a destination that decides about the outbounds and the DNS names of proxies.
 pub(super) fn addressing(destination: &Destination) -> impl PartialEq {
-    let Destination { key, kri, labels, is_local, ports, vips, creation_time, hostnames, details } = destination;
+    let Destination { key, kri, labels, is_local, ports, vips, creation_time, hostnames, is_hidden_from_dns, details } =
+        destination;
     let pod = match details {
         Details::Service { selector, .. } => selector.dataplane_ref.as_ref(),
         Details::External(_) | Details::MultiZone(_) => None,
     };
-    (key, kri, labels, is_local, ports, vips, creation_time, hostnames, pod)
+    (key, kri, labels, is_local, ports, vips, creation_time, hostnames, is_hidden_from_dns, pod)
 }
 
 pub(super) fn is_headless(service: &Destination) -> bool {

@@ -10,9 +10,7 @@ use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
 
-use super::{
-    CLOSED_PORT, Chain, DNS_PORT, INBOUND, INBOUND_REDIRECT, Maker, OUTBOUND, OUTBOUND_REDIRECT, exclude_ports,
-};
+use super::{Chain, DNS_PORT, INBOUND, INBOUND_REDIRECT, Maker, OUTBOUND, OUTBOUND_REDIRECT, exclude_ports};
 use crate::exclusions::Family;
 use crate::reply_route::MARK;
 
@@ -37,10 +35,6 @@ pub struct DeclaredTraffic {
     pub bound_ports: BTreeSet<u16>,
     /// The ranges of virtual IP addresses.
     pub ranges: Vec<IpNet>,
-    /// The ports of instances that accept mTLS.
-    pub instances: BTreeSet<SocketAddr>,
-    /// Those of `instances` that are known to be down. Connections to them are refused, so that a client tries its next host.
-    pub unreachable: BTreeSet<SocketAddr>,
     /// The ports of containers that are published as declared ports, each with its bridge. The calls of these containers to the
     /// mesh are redirected too.
     pub containers: BTreeMap<SocketAddr, String>,
@@ -238,15 +232,6 @@ impl Maker<'_> {
         for range in traffic.ranges.iter().filter(|range| self.is_own_family(range.addr())) {
             let rule = format!("-d {range} -p tcp -j REDIRECT --to-ports {}", outbound.port);
             chain.append(&rule, "redirect calls to virtual addresses");
-        }
-        // There can be thousands of these rules, and the name of the chain marks them as ours.
-        chain.comments = false;
-        for instance in traffic.instances.iter().filter(|instance| self.is_own_family(instance.ip())) {
-            let target = if traffic.unreachable.contains(instance) { CLOSED_PORT } else { outbound.port };
-            chain.append(
-                &format!("-d {} -p tcp --dport {} -j REDIRECT --to-ports {target}", instance.ip(), instance.port()),
-                "",
-            );
         }
     }
 }

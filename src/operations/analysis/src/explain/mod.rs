@@ -24,6 +24,7 @@ mod verdict;
 pub use dataplane::dataplane;
 pub use generated::{MeshFacts, host_port};
 pub use matching::SampleRequest;
+pub use names::split_service_name;
 pub use names::{ExplainError, find_dataplane, find_stored_service};
 pub(crate) use names::{describe_port, full_name, not_found, service_name, service_names, spellings};
 pub(crate) use request::NO_ROUTE;

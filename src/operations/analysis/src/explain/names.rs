@@ -42,6 +42,11 @@ pub(crate) fn full_name(kri: &Kri) -> String {
     format!("{}@{}", namespaced_name(kri), location(kri)).trim_end_matches('@').to_owned()
 }
 
+/// The name of a service as in `top`, and its zone. That is empty unless it is a MeshService.
+pub fn split_service_name(kri: &Kri) -> (String, &str) {
+    if kri.kind == MESH_SERVICE { (namespaced_name(kri), &kri.zone) } else { (full_name(kri), "") }
+}
+
 /// The name of a destination for proxies of this zone.
 pub(crate) fn service_name(service: &Destination) -> String {
     if is_local_service(service) { namespaced_name(&service.kri) } else { full_name(&service.kri) }

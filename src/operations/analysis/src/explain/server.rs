@@ -239,7 +239,7 @@ impl<'a> Instance<'a> {
     }
 
     fn has_lost_default_permission(&self, view: &MeshView) -> bool {
-        let permissions = view.policies().for_kind(MESH_TRAFFIC_PERMISSION).into_iter().flat_map(|set| set.policies());
+        let permissions = view.policies().list_kind(MESH_TRAFFIC_PERMISSION).iter();
         permissions.filter_map(|policy| policy.list_excluded()).any(|excluded| excluded.contains(&self.entry.labels))
     }
 

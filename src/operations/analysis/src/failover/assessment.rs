@@ -10,8 +10,9 @@ use api_types::{DrainAssessment, DrainObstacle, Excerpt, SurvivorLoad};
 use model::kinds::mesh_drain::DrainConf;
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_service::{MeshService, ServiceState};
+use model::kinds::zone::Zone;
 use model::labels::{GATEWAY, IS_HEADLESS_SERVICE, ZONE};
-use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::registry::{self, DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Kri, Resource, input};
 
 use super::paths::{CallPath, DrainChange, ZonePaths};
@@ -50,7 +51,7 @@ pub struct UnmatchedDrain {
 /// The answers of the zones about a change.
 pub struct DrainFacts<'a> {
     pub change: &'a DrainChange,
-    /// The MeshServices, MeshMultiZoneServices, Dataplanes and MeshDrains of the mesh that the asking control plane has.
+    /// The MeshServices, MeshMultiZoneServices, Dataplanes and MeshDrains of the mesh that the asking control plane has, and its Zones.
     pub resources: Vec<&'a Arc<Resource>>,
     pub answers: BTreeMap<String, ZonePaths>,
     pub broken: Vec<BrokenPath>,
@@ -105,9 +106,19 @@ impl DrainFacts<'_> {
         if drain.zone.as_deref() == Some(zone) {
             return !is_undrain;
         }
+        self.is_stored_as_drained(zone)
+    }
+
+    fn is_disabled(&self, name: &str) -> bool {
+        let zone = self.list_kind(registry::ZONE).find(|zone| *zone.key.name == *name);
+        zone.and_then(Resource::spec::<Zone>).is_some_and(|zone| !zone.is_enabled())
+    }
+
+    /// Whether a stored drain moves all calls away from a zone, unless the change ends or replaces that drain.
+    fn is_stored_as_drained(&self, zone: &str) -> bool {
         let mut stored =
             self.list_kind(MESH_DRAIN).filter(|it| it.label(ZONE).is_none()).filter_map(DrainConf::from_policy);
-        stored.any(|it| it.whole_zone() == Some(zone) && it.service.is_none() && it.moved_percent() == 100)
+        stored.any(|it| empties_zone(it, zone) && !it.has_same_instances(&self.change.drain))
     }
 
     fn list_kind(&self, kind: model::Kind) -> impl Iterator<Item = &Resource> {
@@ -132,8 +143,12 @@ impl DrainFacts<'_> {
             let counts = self.answers.get(&*kri.zone).and_then(|zone| zone.instances.get(&namespaced_name(&kri)));
             let is_whole =
                 drain.whole_zone() == Some(&*kri.zone) && parents.iter().chain([&kri]).any(|it| drain.has_service(it));
-            let keeps_some =
-                is_available && !is_whole && counts.is_none_or(|[before, after]| *after > 0 || *before == 0);
+            let is_standby = drain.zone.as_ref().is_some_and(|zone| *zone != *kri.zone);
+            let takes_calls = !(is_standby && (self.is_disabled(&kri.zone) || self.is_stored_as_drained(&kri.zone)));
+            let keeps_some = is_available
+                && takes_calls
+                && !is_whole
+                && counts.is_none_or(|[before, after]| *after > 0 || *before == 0);
             if keeps_some {
                 remaining.extend(parents.iter().map(full_name).chain([namespaced_name(&kri)]));
             }
@@ -183,7 +198,8 @@ impl DrainFacts<'_> {
     }
 
     fn add_stranded_calls(&self, drained: &[(Kri, Vec<Kri>, bool)], obstacles: &mut Obstacles) {
-        const ONLY_THERE: &str = "It has no ready instance elsewhere: start some in another zone.";
+        const ONLY_THERE: &str =
+            "It has no ready instance elsewhere: start some in another zone that is neither drained nor disabled.";
         // The MeshServices with drained instances, by zone and by the names that callers use.
         let mut by_name = BTreeMap::new();
         for (kri, parents, is_last) in drained {
@@ -267,6 +283,11 @@ impl DrainFacts<'_> {
         loads.sort_by(|a, b| (b.calls_after - b.calls_before).total_cmp(&(a.calls_after - a.calls_before)));
         loads
     }
+}
+
+/// Whether a drain moves all calls away from a zone.
+fn empties_zone(drain: &DrainConf, zone: &str) -> bool {
+    drain.whole_zone() == Some(zone) && drain.service.is_none() && drain.moved_percent() == 100
 }
 
 /// The MeshMultiZoneServices among `multi_zone` that select a MeshService.

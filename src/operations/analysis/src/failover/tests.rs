@@ -105,6 +105,30 @@ fn an_assessment_names_the_calls_that_cannot_leave() {
 }
 
 #[test]
+fn a_standby_that_is_disabled_or_drained_does_not_count() {
+    let view = build_view(&[]);
+    let change = DrainChange { drain: from_value(json!({"zone": "east"})).unwrap(), is_undrain: false };
+    for (stored, subjects) in [
+        (named("Zone", "west", json!({"enabled": true})), vec![]),
+        (named("Zone", "west", json!({"enabled": false})), vec!["orders@east"]),
+        (named("MeshDrain", "west", json!({"default": {"zone": "west"}})), vec!["orders@east"]),
+        (named("MeshDrain", "west", json!({"default": {"zone": "west", "percent": 30}})), vec![]),
+    ] {
+        let stored = resource(&stored);
+        let kinds = [model::registry::MESH_SERVICE, model::registry::MESH_MULTI_ZONE_SERVICE];
+        let facts = DrainFacts {
+            change: &change,
+            resources: kinds.into_iter().flat_map(|kind| view.list_kind(kind)).chain([&stored]).collect(),
+            answers: Default::default(),
+            broken: Vec::new(),
+            silent: Default::default(),
+        };
+        let obstacles = facts.assess().unwrap().obstacles;
+        assert_eq!(Vec::from_iter(obstacles.iter().map(|it| &*it.subject)), subjects, "{:?}", stored.spec);
+    }
+}
+
+#[test]
 fn a_standby_decides_about_the_calls_that_it_would_get() {
     let standbys = list_standby_paths(&build_view(&[]), &SeenCalls::default()).needed;
     let [path] = Vec::from_iter(standbys).try_into().unwrap();

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use api_types::{ConfigDifference, Excerpt, FieldChange, ProxyGroup};
 use model::Kri;
@@ -10,6 +11,7 @@ use prost::Message;
 use serde_json::{Map, Value, json};
 use xds::envoy::listener::Listener;
 use xds::json::JsonError;
+use xds::proxy_config::TypeConfig;
 use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
 
 use super::{field_changes, routes, wording};
@@ -23,6 +25,15 @@ struct Occurrences {
     subjects: BTreeSet<String>,
 }
 
+/// The differences between two versions of the outbounds that proxies share.
+#[derive(Default)]
+struct SharedDifferences<'a> {
+    /// The positions of those that all these proxies have.
+    positions: BTreeSet<usize>,
+    /// The resources whose difference depends on the rest of a proxy.
+    others: Vec<&'a Arc<str>>,
+}
+
 /// The differences so far. Proxies are numbered, and added in that order.
 pub(super) struct Differences<'a> {
     secrets: &'a [Redactor],
@@ -33,12 +44,21 @@ pub(super) struct Differences<'a> {
     occurrences: Vec<Occurrences>,
     /// The positions for each pair of shared resources, by their addresses and name. The configurations outlive it.
     compared: BTreeMap<([usize; 2], &'a str), Rc<[usize]>>,
+    /// By the addresses of the first layers.
+    of_outbounds: BTreeMap<(ResourceType, [usize; 2]), Rc<SharedDifferences<'a>>>,
 }
 
 impl<'a> Differences<'a> {
     pub(super) fn new(secrets: &'a [Redactor]) -> Self {
         let placeholders = ProxyValues::new(|variable| format!("<{variable:?}>"));
-        Self { secrets, placeholders, positions: BTreeMap::new(), occurrences: Vec::new(), compared: BTreeMap::new() }
+        Self {
+            secrets,
+            placeholders,
+            positions: BTreeMap::new(),
+            occurrences: Vec::new(),
+            compared: BTreeMap::new(),
+            of_outbounds: BTreeMap::new(),
+        }
     }
 
     /// Adds a difference that is in no resource.
@@ -51,29 +71,67 @@ impl<'a> Differences<'a> {
     /// Adds those of all resources that the proxy would be sent, or that would be removed.
     pub(super) fn add_configs(&mut self, proxy: usize, configs: [&'a ProxyConfig; 2]) -> Result<(), JsonError> {
         for ty in ResourceType::ALL {
-            let [before, after] = configs.map(|config| config.resources(ty));
-            let has_same_values = before.values() == after.values();
-            for name in before.differences(after) {
-                let pair = [before.get(name), after.get(name)];
-                let [old, new] = pair.map(|it| it.map(|it| it.resource.body.parts()));
-                let is_shared = has_same_values && old.zip(new).is_none_or(|(old, new)| old.1 == new.1);
-                let key = ([old, new].map(|parts| parts.map_or(0, |(shared, _)| shared.as_ptr().addr())), &**name);
-                let positions = if let Some(known) = self.compared.get(&key).filter(|_| is_shared) {
-                    Rc::clone(known)
-                } else {
-                    let found = self.describe(ty, pair, is_shared)?;
-                    let subject = wording::subject(name);
-                    let positions: Rc<[_]> = found.into_iter().map(|it| self.position(it, &subject)).collect();
-                    self.compared.extend(is_shared.then(|| (key, Rc::clone(&positions))));
-                    positions
-                };
-                for position in &*positions {
-                    let proxies = &mut self.occurrences[*position].proxies;
-                    proxies.extend((proxies.last() != Some(&proxy)).then_some(proxy));
-                }
+            let sides @ [before, after] = configs.map(|config| config.resources(ty));
+            let (shared, names) = if before.values() == after.values() {
+                let shared = self.compare_outbounds(ty, sides)?;
+                let names = [&shared.others[..], &before.list_beyond_first_layer(after)].concat();
+                (shared, before.keep_different(after, names).collect())
+            } else {
+                (Rc::default(), before.differences(after))
+            };
+            let own = names.into_iter().map(|name| self.compare(ty, sides, name)).collect::<Result<Vec<_>, _>>()?;
+            for position in shared.positions.iter().chain(own.iter().flat_map(|positions| &**positions)) {
+                let proxies = &mut self.occurrences[*position].proxies;
+                proxies.extend((proxies.last() != Some(&proxy)).then_some(proxy));
             }
         }
         Ok(())
+    }
+
+    /// Both sides must have the same values.
+    fn compare_outbounds(
+        &mut self,
+        ty: ResourceType,
+        sides: [&'a TypeConfig; 2],
+    ) -> Result<Rc<SharedDifferences<'a>>, JsonError> {
+        let key = (ty, sides.map(TypeConfig::first_layer_address));
+        if let Some(known) = self.of_outbounds.get(&key) {
+            return Ok(Rc::clone(known));
+        }
+        let [before, after] = sides.map(TypeConfig::first_layer);
+        let mut names = Vec::new();
+        before.compare(after, |name| names.push(name));
+        let mut shared = SharedDifferences::default();
+        for name in names {
+            let pair = before.get(name).zip(after.get(name));
+            if pair.is_some_and(|(old, new)| old.resource.body.parts().1 == new.resource.body.parts().1) {
+                shared.positions.extend(&*self.compare(ty, sides, name)?);
+            } else {
+                shared.others.push(name);
+            }
+        }
+        Ok(Rc::clone(self.of_outbounds.entry(key).or_insert(Rc::new(shared))))
+    }
+
+    /// The positions of the differences of one resource.
+    fn compare(
+        &mut self,
+        ty: ResourceType,
+        sides: [&'a TypeConfig; 2],
+        name: &'a str,
+    ) -> Result<Rc<[usize]>, JsonError> {
+        let pair = sides.map(|side| side.get(name));
+        let [old, new] = pair.map(|it| it.map(|it| it.resource.body.parts()));
+        let is_shared = sides[0].values() == sides[1].values() && old.zip(new).is_none_or(|(old, new)| old.1 == new.1);
+        let key = ([old, new].map(|parts| parts.map_or(0, |(shared, _)| shared.as_ptr().addr())), name);
+        if let Some(known) = self.compared.get(&key).filter(|_| is_shared) {
+            return Ok(Rc::clone(known));
+        }
+        let found = self.describe(ty, pair, is_shared)?;
+        let subject = wording::subject(name);
+        let positions: Rc<[_]> = found.into_iter().map(|it| self.position(it, &subject)).collect();
+        self.compared.extend(is_shared.then(|| (key, Rc::clone(&positions))));
+        Ok(positions)
     }
 
     /// At least one difference for two versions of a resource.
@@ -120,7 +178,9 @@ impl<'a> Differences<'a> {
         };
         let before = document(&encoded[0])?;
         let after = document(&encoded[1])?;
-        found.extend(field_changes(&before, &after, self.secrets).into_iter().map(|it| wording::setting(ty, it)));
+        let changes =
+            field_changes(&before, &after, self.secrets).into_iter().filter(|it| !wording::is_boilerplate(it));
+        found.extend(changes.map(|it| wording::setting(ty, it)));
         if found.is_empty() { whole(" changed") } else { Ok(found) }
     }
 

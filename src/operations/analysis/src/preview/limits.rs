@@ -13,7 +13,7 @@ use model::kinds::mesh_retry::RetryConf;
 use model::kinds::mesh_timeout::TimeoutConf;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_RATE_LIMIT, MESH_RETRY, MESH_TIMEOUT};
 use model::{Kind, Kri};
-use policy::Shadow;
+use policy::{Rules, Shadow};
 use serde::de::DeserializeOwned;
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port};
@@ -78,6 +78,7 @@ pub fn list_exceeded_limits(views: [&MeshView; 2], traffic: &MeasuredTraffic) ->
     let recent = Vec::from_iter(traffic.recent.iter().map(|(seconds, ports)| (*seconds, sum_calls(ports))));
     let hour = sum_calls(&traffic.hour);
     let mut broken = Vec::new();
+    let mut rules = BTreeMap::new();
     for (key @ (reported, caller), tally) in &hour {
         let Some((service, port)) = find_port(views[0], reported) else { continue };
         let kri = service.port_kri(port);
@@ -88,7 +89,11 @@ pub fn list_exceeded_limits(views: [&MeshView; 2], traffic: &MeasuredTraffic) ->
             None => list_servers(views[0], service, port),
         };
         let Some(&(entry, side)) = proxies.first() else { continue };
-        let limits = views.map(|view| Limits::read(view, entry, side));
+        let own = rules.entry(entry.name()).or_insert_with(|| views.map(|view| match_rules(view, entry)));
+        let limits = own.each_ref().map(|rules| Limits::read(rules, entry, side));
+        if limits[0] == limits[1] {
+            continue;
+        }
         let recent = recent.iter().filter_map(|(seconds, sums)| Some((*seconds, sums.get(key)?.clone())));
         let measurement = Measurement { hour: tally.clone(), recent: recent.collect(), proxies: proxies.len() };
         let Some((share, message)) = measurement.find_excess(limits) else { continue };
@@ -146,32 +151,35 @@ fn list_servers<'a>(view: &'a MeshView, service: &Destination, port: &Port) -> V
     servers.collect()
 }
 
-fn read_conf<T>(view: &MeshView, entry: &DataplaneEntry, side: Side<'_>, kind: Kind) -> Arc<T>
+/// The rules of [`LIMITING_KINDS`] for a proxy.
+fn match_rules(view: &MeshView, entry: &DataplaneEntry) -> Vec<Rules> {
+    let all = LIMITING_KINDS.into_iter().filter_map(|kind| view.policies().rules_for(kind));
+    all.map(|all| all.rules(&entry.subject, Shadow::Excluded)).collect()
+}
+
+fn read_conf<T>(rules: &[Rules], entry: &DataplaneEntry, side: Side<'_>, kind: Kind) -> Arc<T>
 where
     T: DeserializeOwned + Default + Send + Sync + 'static,
 {
-    let conf = view.policies().rules_for(kind).and_then(|all| {
-        let rules = all.rules(&entry.subject, Shadow::Excluded);
-        match side {
-            Side::Outbound(port) => rules.to.compute(port)?.conf.typed().ok(),
-            Side::Inbound(number) => {
-                let (key, _) = entry.subject.inbounds().find(|(key, _)| key.port == number)?;
-                rules.inbound(&key.address, number)?.catch_all().typed().ok()
-            }
+    let conf = rules.iter().find(|rules| rules.kind == kind).and_then(|rules| match side {
+        Side::Outbound(port) => rules.to.compute(port)?.conf.typed().ok(),
+        Side::Inbound(number) => {
+            let (key, _) = entry.subject.inbounds().find(|(key, _)| key.port == number)?;
+            rules.inbound(&key.address, number)?.catch_all().typed().ok()
         }
     });
     conf.unwrap_or_default()
 }
 
 impl Limits {
-    fn read(view: &MeshView, entry: &DataplaneEntry, side: Side<'_>) -> Self {
-        let timeouts = read_conf::<TimeoutConf>(view, entry, side, MESH_TIMEOUT).http.clone().unwrap_or_default();
-        let breaker = read_conf::<CircuitBreakerConf>(view, entry, side, MESH_CIRCUIT_BREAKER);
+    fn read(rules: &[Rules], entry: &DataplaneEntry, side: Side<'_>) -> Self {
+        let timeouts = read_conf::<TimeoutConf>(rules, entry, side, MESH_TIMEOUT).http.clone().unwrap_or_default();
+        let breaker = read_conf::<CircuitBreakerConf>(rules, entry, side, MESH_CIRCUIT_BREAKER);
         let breaker = breaker.connection_limits.as_ref();
-        let rates = read_conf::<RateLimitConf>(view, entry, side, MESH_RATE_LIMIT);
+        let rates = read_conf::<RateLimitConf>(rules, entry, side, MESH_RATE_LIMIT);
         let http = rates.local.as_ref().and_then(|it| it.http.as_ref()).filter(|it| it.disabled != Some(true));
         let tcp = rates.local.as_ref().and_then(|it| it.tcp.as_ref()).filter(|it| it.disabled != Some(true));
-        let retries = read_conf::<RetryConf>(view, entry, side, MESH_RETRY);
+        let retries = read_conf::<RetryConf>(rules, entry, side, MESH_RETRY);
         let of_grpc = retries.grpc.as_ref().and_then(|it| it.per_try_timeout);
         let default_timeout = matches!(side, Side::Outbound(_)).then_some(DEFAULT_REQUEST_TIMEOUT);
         let to_millis = |duration: Option<GoDuration>| {

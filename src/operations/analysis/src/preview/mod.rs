@@ -21,6 +21,6 @@ mod wording;
 pub use fields::field_changes;
 pub use limits::{LIMITING_KINDS, MeasuredTraffic, list_exceeded_limits};
 pub use permissions::denies_calls;
-pub use proxies::{MeshComparison, compare};
+pub use proxies::{MeshComparison, PreviewDetail, compare};
 pub use rates::{CallRates, omit_active_callers, rank_by_rate};
 pub use seen::list_seen_breaks;

@@ -1,15 +1,18 @@
 //! Finds the calls for which the policies of servers decide differently in two views.
 //!
-//! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
+//! Each distinct set of rules is checked once for each group of callers that it cannot tell apart. Pairs are in the order before and after.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
+use api_types::{AccessDecision, AccessReason, BrokenCalls, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry, RequestConditions};
-use model::registry::{DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS};
+use model::registry::{
+    DATAPLANE, KINDS, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS,
+    MESH_TRAFFIC_PERMISSION,
+};
 use model::{Change, Kri, sni};
 use policy::permissions::PortRole;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
@@ -34,6 +37,35 @@ impl Caller {
     }
 }
 
+/// Callers in an order in which those that match the same entries are neighbors.
+struct CallerIndex<'a> {
+    /// The callers that have one ID in both views, ordered by it.
+    stable: Vec<&'a Caller>,
+    others: Vec<&'a Caller>,
+}
+
+impl<'a> CallerIndex<'a> {
+    fn new(callers: &'a BTreeSet<Caller>) -> Self {
+        let (mut stable, others): (Vec<_>, _) =
+            callers.iter().partition(|it| it.ids[0].is_some() && it.ids[0] == it.ids[1]);
+        stable.sort_by_key(|caller| &caller.ids[0]);
+        Self { stable, others }
+    }
+
+    /// Groups of callers that these matches cannot tell apart.
+    fn group<'b>(&self, matches: impl Iterator<Item = &'b Match>) -> Vec<&[&'a Caller]> {
+        let mut bounds = BTreeSet::from([0, self.stable.len()]);
+        for SpiffeIdMatch { kind, value, .. } in matches.filter_map(|wanted| wanted.spiffe_id.as_ref()) {
+            let is_matched = |id: &String| id == value || *kind == SpiffeMatchType::Prefix && id.starts_with(value);
+            let start = self.stable.partition_point(|it| it.ids[0].as_ref() < Some(value));
+            let count = self.stable[start..].partition_point(|it| it.ids[0].as_ref().is_some_and(is_matched));
+            bounds.extend([start, start + count]);
+        }
+        let ranges = bounds.iter().zip(bounds.iter().skip(1));
+        ranges.map(|(start, end)| &self.stable[*start..*end]).chain(self.others.chunks(1)).collect()
+    }
+}
+
 /// Inbounds that decide alike.
 struct Servers {
     access: [InboundAccess; 2],
@@ -51,6 +83,7 @@ const EXAMPLES_MAX: usize = 4;
 /// The calls that become denied, and those that become allowed.
 pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> [Excerpt<CallChange>; 2] {
     let (callers, servers) = candidates(views, changes, touched);
+    let callers = CallerIndex::new(&callers);
     let mut found = BTreeMap::<_, BTreeSet<String>>::new();
     for servers in servers {
         for (decision, callers) in servers.new_decisions(&callers) {
@@ -73,9 +106,27 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
     })
 }
 
+/// Names the cause of denials if a new MeshIdentity ends the default permission, which itself still looks as before.
+pub(super) fn explain_end_of_default(views: [&MeshView; 2], denied: &mut [CallChange], broken: &mut [BrokenCalls]) {
+    const CAUSE: &str = "; the default permission ends where a MeshIdentity of yours selects a server, and does not return \
+                         if you delete that identity, so apply your own permissions first";
+    let [before, after] = views.map(|view| {
+        let permissions = view.policies().list_kind(MESH_TRAFFIC_PERMISSION).iter();
+        Vec::from_iter(permissions.filter_map(|policy| policy.list_excluded()))
+    });
+    if after.iter().all(|excluded| before.contains(excluded)) {
+        return;
+    }
+    for change in denied.iter_mut().filter(|change| change.decision.reason == AccessReason::NoPermission) {
+        broken.iter_mut().filter(|calls| calls.message == change.message).for_each(|calls| calls.message += CAUSE);
+        change.message += CAUSE;
+    }
+}
+
 /// Whether a call is allowed in the first view and denied in the second. They differ by `changes`, which affect `touched`.
 pub fn denies_calls(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> bool {
     let (callers, servers) = candidates(views, changes, touched);
+    let callers = CallerIndex::new(&callers);
     servers.iter().any(|servers| servers.new_decisions(&callers).keys().any(|(decision, _)| !decision.allowed))
 }
 
@@ -100,7 +151,7 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
 }
 
 impl Servers {
-    fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<NewDecision, BTreeSet<(bool, &'a str)>> {
+    fn new_decisions<'a>(&self, callers: &CallerIndex<'a>) -> BTreeMap<NewDecision, BTreeSet<(bool, &'a str)>> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
         let entries = || self.access.iter().flat_map(InboundAccess::list_entries);
         let reads_requests = entries().any(|(_, conditions)| conditions.is_some())
@@ -108,10 +159,13 @@ impl Servers {
         let mut compared = BTreeMap::new();
         // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
         let has_mtls = self.access.iter().all(|access| access.class().0);
-        for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
-            if self.are_gateways && caller.name != WITHOUT_PROXY {
-                continue;
-            }
+        let is_compared = |caller: &&&Caller| {
+            (has_mtls || !caller.is_foreign || caller.ids[0].is_none())
+                && (!self.are_gateways || caller.name == WITHOUT_PROXY)
+        };
+        for group in callers.group(entries().map(|(callers, _)| callers)) {
+            let members = group.iter().filter(is_compared);
+            let Some(caller) = members.clone().next() else { continue };
             let server_name = self.server_name.as_deref();
             let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
             let decisions = match [self.access[0].accepts(old), self.access[1].accepts(new)] {
@@ -127,7 +181,7 @@ impl Servers {
                 [false, false] => continue,
             };
             for decision in decisions {
-                found.entry(decision).or_default().insert((caller.is_foreign, caller.name.as_str()));
+                found.entry(decision).or_default().extend(members.clone().map(|it| (it.is_foreign, it.name.as_str())));
             }
         }
         found
@@ -285,4 +339,35 @@ fn services_by_inbound(views @ [_, view]: [&MeshView; 2]) -> BTreeMap<(&str, u32
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn callers_are_grouped_only_if_no_entry_tells_them_apart() {
+        let build = |[old, new]: [&str; 2]| Caller {
+            is_foreign: false,
+            name: new.to_owned(),
+            ids: [old, new].map(|id| Some(id.to_owned())),
+        };
+        let stable = ["a", "b", "b/1", "b/2", "c", "c2", "d"].map(|id| build([id; 2]));
+        let callers = BTreeSet::from_iter(stable.into_iter().chain([build(["a", "new"])]));
+        for (entries, expected) in [
+            (vec![], "a b b/1 b/2 c c2 d|new"),
+            (vec![(SpiffeMatchType::Exact, "c")], "a b b/1 b/2|c|c2 d|new"),
+            (vec![(SpiffeMatchType::Prefix, "b/"), (SpiffeMatchType::Prefix, "")], "a b|b/1 b/2|c c2 d|new"),
+            (vec![(SpiffeMatchType::Prefix, "b"), (SpiffeMatchType::Exact, "b/1")], "a|b|b/1|b/2|c c2 d|new"),
+        ] {
+            let to_match = |(kind, id): (_, &str)| Match {
+                spiffe_id: Some(SpiffeIdMatch { kind, value: id.to_owned() }),
+                sni: None,
+            };
+            let index = CallerIndex::new(&callers);
+            let groups = index.group(Vec::from_iter(entries.into_iter().map(to_match)).iter());
+            let names = groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| &*it.name)).join(" "));
+            assert_eq!(Vec::from_iter(names).join("|"), expected);
+        }
+    }
 }

@@ -33,6 +33,14 @@ pub struct MeshComparison {
     pub servers: Touched,
 }
 
+/// The effects that a preview reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PreviewDetail {
+    Everything,
+    /// Only the effects on calls and on open connections, and not which proxies change.
+    Traffic,
+}
+
 /// One proxy, with each pair in the order before and after.
 struct ComparedProxy {
     inputs: ProxyInputs,
@@ -103,26 +111,36 @@ impl ComparedProxy {
 pub fn compare(
     before: &MeshView,
     changes: &[Change],
+    detail: PreviewDetail,
     metadata: impl Fn(&str) -> Arc<ProxyMetadata>,
     is_online: impl Fn(&str) -> bool,
 ) -> Result<MeshComparison, JsonError> {
     let (after, touched) = before.fold(changes);
     let views = [before, &after];
     let servers = affected_calls::find_changed_servers(&after, changes, &touched);
-    let proxies = generate_touched(views, changes, &touched, &servers, &metadata);
+    let needs_configs = detail == PreviewDetail::Everything || affected_calls::may_change_outcomes(changes);
+    let proxies =
+        if needs_configs { generate_touched(views, changes, &touched, &servers, &metadata) } else { Vec::new() };
     let names: Vec<_> = proxies.iter().map(|proxy| &*proxy.inputs.dataplane).collect();
     let secrets = views.map(secrets_of);
     let mut differences = Differences::new(&secrets);
-    for (number, proxy) in proxies.iter().enumerate() {
+    for (number, proxy) in proxies.iter().enumerate().filter(|_| detail == PreviewDetail::Everything) {
         proxy.compare(number, views, &mut differences)?;
     }
     let (changed_proxies, groups) = differences.finish(&names);
-    let [denied_calls, allowed_calls] = permissions::compare(views, changes, &touched);
+    let [mut denied_calls, allowed_calls] = permissions::compare(views, changes, &touched);
     let untouched = affected_calls::list_untouched_callers(&after, changes, &touched, &servers, &denied_calls);
-    let (broken_calls, unchecked_calls) =
+    let (mut broken_calls, unchecked_calls) =
         compare_calls(views, changes, &untouched, &servers, &proxies, &metadata, &secrets);
+    permissions::explain_end_of_default(views, &mut denied_calls.items, &mut broken_calls.items);
     let running = proxies.iter().filter(|proxy| proxy.has_changed_listeners() && is_online(&proxy.inputs.dataplane));
-    let closed_connections = list_closed_connections(views, running);
+    let unread = if needs_configs { Vec::new() } else { before.list_touched(&touched) };
+    let unread = unread.into_iter().map(|entry| entry.name()).filter(|name| is_online(name)).map(|name| {
+        let mut proxy = ComparedProxy::new(ProxyInputs::new(name, metadata(name)), ProxyCache::default());
+        proxy.identify(before);
+        ComparedProxy { identities: [0, 1].map(|_| proxy.inputs.identity.clone()), ..proxy }
+    });
+    let closed_connections = list_closed_connections(views, running.chain(&Vec::from_iter(unread)));
     let mut unapplied = new_problems(views, changes, &proxies);
     for (item, _) in &mut unapplied {
         item.message = secrets[1].mask_text(&item.message);

@@ -31,7 +31,13 @@ fn compare_documents(view: &MeshView, written: &[Value]) -> MeshComparison {
         let before = view.resource(&new.key).cloned();
         Change { key: new.key.clone(), before, after: document.get("deleted").is_none().then_some(new) }
     };
-    compare(view, &Vec::from_iter(written.iter().map(change)), |_| Default::default(), |_| true).unwrap()
+    let changes = Vec::from_iter(written.iter().map(change));
+    let [whole, of_traffic] = [super::PreviewDetail::Everything, super::PreviewDetail::Traffic]
+        .map(|detail| compare(view, &changes, detail, |_| Default::default(), |_| true).unwrap());
+    let [expected, found] = [&whole.effect, &of_traffic.effect]
+        .map(|it| serde_json::json!([it.broken_calls, it.denied_calls, it.unchecked_calls, it.closed_connections]));
+    assert_eq!(found, expected, "the effects on traffic depend on the detail");
+    whole
 }
 
 /// Each case has the stored resources, a write, and the start of what it does to the calls of `caller` to `api`.

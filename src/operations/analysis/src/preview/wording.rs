@@ -9,6 +9,7 @@ pub(super) const ZONE_PREFIX: &str = "zone ";
 
 /// Settings whose values say nothing to a reader, by a part of their path.
 const WITHOUT_VALUES: &[(&str, &str)] = &[
+    ("[audiences]", "token checks"),
     ("rbac", "permissions"),
     ("httpFilters.matcher", "permissions"),
     ("httpFilters.shadowMatcher", "permissions"),
@@ -88,6 +89,14 @@ pub(super) fn setting(ty: ResourceType, mut change: FieldChange) -> (String, Fie
         None => format!("{} ({path})", noun(ty)),
     };
     (name, change)
+}
+
+/// Whether it only adds or removes a field that every rate limit has.
+pub(super) fn is_boilerplate(change: &FieldChange) -> bool {
+    let constant = ["@type", "filterEnabled", "filterEnforced", "rateLimitedAsResourceExhausted", "statPrefix"];
+    let is_constant = change.field.ends_with("httpFilters[local_ratelimit]")
+        || change.field.contains("local_ratelimit") && constant.iter().any(|name| change.field.ends_with(name));
+    is_constant && (change.before.is_none() || change.after.is_none())
 }
 
 /// What a whole resource is called.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use api_types::RecentChange;
 use call_stats::FailureCause::{self, *};
 use call_stats::{PASSTHROUGH, REPORT_INTERVAL_MAX_S, ReportedPort, SeriesSubject, Symptom, UnixSeconds};
+use model::kinds::dataplane::Dataplane;
 use model::kinds::target_ref::TargetRef;
 use model::registry::{
     self, DATAPLANE, KINDS, MESH, MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE,
@@ -42,6 +43,8 @@ struct CallPath<'a> {
     /// Either list is empty if its proxies are unknown.
     callers: Vec<PathProxy<'a>>,
     servers: Vec<PathProxy<'a>>,
+    /// The names and numbers of the inbounds at which the calls arrive; empty if they are unknown.
+    inbounds: BTreeSet<String>,
     is_from_gateway: bool,
     /// The identifiers of the services that the callers call, or that get their calls.
     services: BTreeSet<String>,
@@ -62,6 +65,13 @@ impl<'a> PathProxy<'a> {
 impl TrafficFacts<'_> {
     /// The most likely change, or the last two if none stands out. `changes` are the writes in the mesh.
     pub(super) fn cite_changes(&self, problem: &CallProblem<'_>, changes: &[RecentChange]) -> Vec<CitedChange> {
+        let mut cited = self.rank_changes(problem, changes);
+        cited.truncate(if cited.first().is_some_and(|it| it.is_decisive) { 1 } else { 2 });
+        cited
+    }
+
+    /// The changes that can have caused a problem, the most likely first.
+    pub(super) fn rank_changes(&self, problem: &CallProblem<'_>, changes: &[RecentChange]) -> Vec<CitedChange> {
         let symptom = problem.episode.symptom;
         let since = self.clock.to_timestamp(problem.episode.since);
         let measure_lead_s = |time: model::Timestamp| since.as_second() - time.as_second();
@@ -88,8 +98,13 @@ impl TrafficFacts<'_> {
                 || list_deciding_kinds(symptom).iter().any(|kind| kind.name == change.resource.kind),
         };
         let mut cited = Vec::from_iter(changes.into_iter().map(cite));
-        cited.sort_by_key(|it| Reverse((it.is_decisive, it.change.time)));
-        cited.truncate(if cited.first().is_some_and(|it| it.is_decisive) { 1 } else { 2 });
+        let is_proven = |change: &RecentChange| {
+            problem
+                .safe_rollback
+                .as_ref()
+                .is_some_and(|(revision, key)| change.revision == Some(*revision) && change.resource.is(key))
+        };
+        cited.sort_by_key(|it| Reverse((is_proven(&it.change), it.is_decisive, it.change.time)));
         cited
     }
 
@@ -131,6 +146,12 @@ impl TrafficFacts<'_> {
         let endpoints = all().filter_map(|(port, it)| directory.identify(&port.service, &it.zone, &it.subject));
         let endpoints = BTreeSet::from_iter(endpoints);
         let servers = endpoints.iter().filter_map(|it| directory.find_dataplane(&it.zone, &it.name));
+        let targets = serving
+            .iter()
+            .filter_map(|(it, _)| directory.find_destination(&it.service)?.port(&it.section)?.target.as_ref());
+        let targets = Vec::from_iter(targets);
+        let inbounds = servers.clone().filter_map(|it| it.spec::<Dataplane>()).flat_map(Dataplane::inbounds);
+        let inbounds = inbounds.filter(|inbound| targets.iter().any(|target| inbound.is_target_port(target)));
         let called = calling.iter().filter_map(|it| match &it.subject {
             SeriesSubject::Caller(_, routed_from) => Some(routed_from.as_ref()?.service.clone()),
             _ => None,
@@ -141,6 +162,7 @@ impl TrafficFacts<'_> {
             port,
             callers: callers.filter_map(PathProxy::read).collect(),
             servers: servers.filter_map(PathProxy::read).collect(),
+            inbounds: inbounds.flat_map(|it| [it.name.clone(), it.port.to_string()]).collect(),
             is_from_gateway: workloads.iter().flat_map(|(_, it)| &it.services).any(|it| directory.is_gateway(it)),
             services: directory.add_related(&called.chain([port.service.clone()]).collect()),
             zones: series.iter().copied().chain(calling).chain(reporting).map(|it| &*it.zone).collect(),
@@ -180,7 +202,9 @@ impl CallPath<'_> {
             proxies.is_empty() || proxies.iter().any(|it| matches_labels(policy, &it.subject))
         };
         let at_callers = selects(&self.callers);
-        let at_servers = self.port.service != PASSTHROUGH && selects(&self.servers);
+        let has_inbound =
+            policy.spec.target_ref.section().is_none_or(|it| self.inbounds.is_empty() || self.inbounds.contains(it));
+        let at_servers = self.port.service != PASSTHROUGH && selects(&self.servers) && has_inbound;
         // A zone egress applies `to` for an external service, and a gateway applies `rules` to the requests that it passes on.
         let is_external = Kri::parse(&self.port.service).is_some_and(|kri| kri.kind == MESH_EXTERNAL_SERVICE);
         let is_for_callers = [MESH_SCOPE, MESH_PASSTHROUGH].contains(&policy.resource.key.kind);

@@ -32,6 +32,8 @@ const REFUSED_SHARE: f64 = 0.1;
 pub struct CallProblem<'a> {
     pub code: CheckCode,
     pub port: &'a ReportedPort,
+    /// The revision and the resource of a write whose rollback has repaired the calls in a trial, and done no harm.
+    pub safe_rollback: Option<(u64, model::Key)>,
     /// The sum of the episodes of `series`.
     pub(super) episode: Episode,
     /// The series that have the symptom: of callers, or else of endpoints, or else of routes.
@@ -266,6 +268,7 @@ impl<'a> Search<'a> {
             problems.entry((code.name, episode.symptom)).and_modify(add).or_insert_with(|| CallProblem {
                 code,
                 port,
+                safe_rollback: None,
                 episode: episode.clone(),
                 series: vec![series],
                 endpoints: self.locate(port, episode.symptom),

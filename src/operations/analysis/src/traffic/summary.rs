@@ -18,7 +18,6 @@ use super::facts::{TrafficFacts, ZoneSeries};
 /// Callers stand for all calls to a service if they report this share of what its instances got.
 const COVERED_SHARE: f64 = 0.8;
 const FAILED_CALLS_MAX: usize = 50;
-const MINUTE_S: u32 = 60;
 
 impl TrafficFacts<'_> {
     /// The services, the worst first. The passthrough is left out if it is idle.
@@ -37,18 +36,18 @@ impl TrafficFacts<'_> {
         sort_worst_first(rows, |row| (row.severity, &row.traffic))
     }
 
-    /// The minutes in which a service had calls.
-    pub fn list_minutes(&self, service: &str) -> Vec<TrafficPoint> {
-        let mut minutes = self.sum_totals(service, |time| Some(time - time % MINUTE_S));
-        // In the first seconds of a minute, only some proxies have reported.
-        if minutes.len() > 1 {
-            minutes.retain(|start, _| self.clock.now.saturating_sub(*start) >= PENDING_INTERVAL_S);
+    /// The periods of `step_s` seconds in which a service had calls.
+    pub fn list_points(&self, service: &str, step_s: u32) -> Vec<TrafficPoint> {
+        let mut periods = self.sum_totals(service, |time| Some(time - time % step_s));
+        // In the first seconds of a period, only some proxies have reported.
+        if periods.len() > 1 {
+            periods.retain(|start, _| self.clock.now.saturating_sub(*start) >= PENDING_INTERVAL_S);
         }
         let point = |(start, tally)| TrafficPoint {
             time: self.clock.to_timestamp(start),
-            traffic: self.divide(&tally, self.clock.now.saturating_sub(start).min(MINUTE_S)),
+            traffic: self.divide(&tally, self.clock.now.saturating_sub(start).min(step_s)),
         };
-        minutes.into_iter().map(point).collect()
+        periods.into_iter().map(point).collect()
     }
 
     /// Only callers see the calls that never arrive, and only instances see those of clients that do not report.
@@ -214,6 +213,7 @@ impl TrafficFacts<'_> {
                         .as_ref()
                         .map(|_| self.directory.qualify(&failure.proxy, zone))
                         .unwrap_or_default(),
+                    workload: failure.caller.as_ref().map(ToString::to_string).unwrap_or_default(),
                     instance: instance.map(|it| self.directory.qualify(&it.name, &it.zone)).unwrap_or_default(),
                     status: (sample.status > 0).then_some(sample.status),
                     cause: sample.cause(),

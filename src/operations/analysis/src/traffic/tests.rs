@@ -85,7 +85,7 @@ fn instance(name: &str, address: &str) -> Arc<Resource> {
 
 /// The MeshService of an application.
 fn selecting(app: &str) -> Arc<Resource> {
-    let spec = json!({"selector": {"dataplaneLabels": {"matchLabels": {"app": app}}}, "ports": [{"port": 80}]});
+    let spec = json!({"selector": {"dataplaneLabels": {"matchLabels": {"app": app}}}, "ports": [{"port": 80, "targetPort": 80}]});
     resource(&json!({"type": "MeshService", "name": app, "labels": {"kuma.io/zone": "east"}, "spec": spec}))
 }
 

@@ -61,7 +61,8 @@ impl TrafficFacts<'_> {
             let cited = self.cite_changes(problem, changes);
             scope.cause = cited.first().filter(|it| it.is_decisive).map(|it| it.change.resource.clone());
             details.extend(cited.iter().map(describe_change));
-            details.extend(suggest_command(&problem.port.mesh, &service, &cited));
+            let undone = cited.first().filter(|_| problem.safe_rollback.is_some()).map(|it| &it.change);
+            details.extend(suggest_command(&problem.port.mesh, &service, undone));
         }
         TrafficProblem {
             code: problem.code.name.to_owned(),
@@ -208,10 +209,8 @@ fn describe_change(CitedChange { change, lead_s, .. }: &CitedChange) -> ProblemD
     ProblemDetail::new("Change", format!("{} {when}{revision}", change.description))
 }
 
-/// The command that undoes a decisive change of this control plane, or else the one that shows the failed calls.
-fn suggest_command(mesh: &str, service: &TrafficService, cited: &[CitedChange]) -> Option<ProblemDetail> {
-    let decisive = cited.first().filter(|it| it.is_decisive).map(|it| &it.change);
-    let undone = decisive.filter(|change| change.zone.is_none());
+/// The command that undoes a change, or else the one that shows the failed calls.
+fn suggest_command(mesh: &str, service: &TrafficService, undone: Option<&RecentChange>) -> Option<ProblemDetail> {
     let undone =
         undone.and_then(|it| Some((it.resource.kind.to_lowercase(), &it.resource.name, it.revision?.to_string())));
     let mut words = match &undone {

@@ -1,5 +1,7 @@
 //! Asks all replicas and zones, and runs the checks of their state. These need no leader, so they work during an outage.
 
+use std::sync::Arc;
+
 use api_types::checks::codes::ACCESS_DENIED;
 use api_types::checks::{CheckCoverage, Finding};
 use model::Key;
@@ -16,7 +18,7 @@ use super::{connections, proxies, replicas, resources, unreachable};
 /// If this process has neither proxies nor zones.
 pub(super) async fn check_control_plane(
     store: &dyn Store,
-    faults: &FaultCollector,
+    faults: &Arc<FaultCollector>,
     propagation: &PropagationCollector,
     state: &State,
     meshes: &MeshFilter,

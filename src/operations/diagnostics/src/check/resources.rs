@@ -7,9 +7,10 @@ use analysis::observed::has_audit_rules;
 use api_types::checks::Finding;
 use controllers::identities::coverage::has_identity;
 use model::kinds::dataplane::{Dataplane, Presence};
+use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::mesh_identity::IdentityRequirement;
 use model::labels::{SERVICE_ACCOUNT, WORKLOAD, ZONE};
-use model::registry::{DATAPLANE, MESH, MESH_TRAFFIC_PERMISSION};
+use model::registry::{DATAPLANE, HOSTNAME_GENERATOR, MESH, MESH_TRAFFIC_PERMISSION};
 use model::{FaultReason, Resource};
 use rbac::MeshFilter;
 use store::State;
@@ -45,6 +46,11 @@ pub(super) fn check_resources(state: &State, meshes: &MeshFilter) -> Vec<Finding
             let message = "it is in audit mode: the callers in allowWithShadowDeny are still allowed";
             findings.push(Finding::new(AUDIT_MODE, message).about(MESH_TRAFFIC_PERMISSION, mesh, &policy.key.name));
         }
+    }
+    for generator in state.list_kind(HOSTNAME_GENERATOR).filter(|_| matches!(meshes, MeshFilter::All)) {
+        let unused = generator.spec().and_then(HostnameGenerator::explain_unused_field);
+        let finding = unused.map(|why| Finding::new(FaultReason::UnusedField.into(), why));
+        findings.extend(finding.map(|it| it.about(HOSTNAME_GENERATOR, "", &generator.key.name)));
     }
     findings
 }

@@ -6,7 +6,7 @@ use analysis::failover::{DrainChange, DrainFacts, UnmatchedDrain, sum_remaining_
 use api_types::{DrainAssessment, RemainingCalls};
 use call_stats::{PENDING_INTERVAL_S, SeriesFilter, TrafficQuery, window_start};
 use model::kinds::mesh_drain::DrainConf;
-use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::registry::{DATAPLANE, MESH_DRAIN, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, ZONE};
 use serde::{Deserialize, Serialize};
 use status::{ONLY_GLOBAL, Question, read_traffic_clock};
 use store::State;
@@ -44,7 +44,8 @@ impl FailoverExaminer {
         let ExaminedPaths { answers, broken, silent, .. } = self.examine_paths(state, question).await;
         let resources = [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, DATAPLANE, MESH_DRAIN]
             .into_iter()
-            .flat_map(|kind| state.in_mesh(kind, mesh));
+            .flat_map(|kind| state.in_mesh(kind, mesh))
+            .chain(state.list_kind(ZONE));
         let facts = DrainFacts { change: &change, resources: resources.collect(), answers, broken, silent };
         let mut assessment = facts.assess()?;
         if let Some(zone) = self.site.zone().filter(|_| state.in_mesh(MESH_SERVICE, mesh).any(|it| !it.is_local())) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use analysis::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use call_stats::{
-    MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery, TrafficSnapshot,
-    TrafficThresholds, UnixSeconds,
+    MeshCoverage, PASSTHROUGH, PortSnapshot, RETENTION_S, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
+    TrafficSnapshot, TrafficThresholds, UnixSeconds,
 };
 use findings::LedgerReader;
 use model::Kri;
@@ -19,6 +19,7 @@ use store::{State, Store};
 use super::cache::ProblemCache;
 use super::callers::CallerReviewer;
 use super::changes::ChangeFinder;
+use super::remedies::RemedyPreviewer;
 use super::reporting::ProxyEvents;
 use crate::explain::Explainer;
 
@@ -26,6 +27,8 @@ pub(super) struct TrafficCollector<'a> {
     inspector: &'a TrafficInspector,
     /// The times of the changes that may have stopped calls.
     pub(super) change_times: Vec<UnixSeconds>,
+    /// How far histories go back.
+    pub(super) history_s: u32,
     pub(super) clock: TrafficClock,
     /// The proxies that the first query has covered.
     coverage: Option<MeshCoverage>,
@@ -46,6 +49,8 @@ pub struct TrafficInspector {
     pub(crate) changes: ChangeFinder,
     pub(crate) callers: CallerReviewer,
     pub(crate) explainer: Explainer,
+    /// Without it, no rollback is advised.
+    pub(crate) remedies: Option<Arc<dyn RemedyPreviewer>>,
     /// When calls count as failing or slow.
     pub(crate) thresholds: TrafficThresholds,
     /// The names of services whose failed calls are only warnings.
@@ -58,6 +63,7 @@ impl TrafficInspector {
         TrafficCollector {
             inspector: self,
             change_times: Vec::new(),
+            history_s: RETENTION_S,
             clock: read_clock(),
             coverage: None,
             gaps: BTreeMap::new(),
@@ -85,6 +91,7 @@ impl TrafficCollector<'_> {
             mesh: mesh.map(str::to_owned),
             services: services.cloned(),
             changes: self.change_times.clone(),
+            history_s: self.history_s,
             ..TrafficQuery::new(series, self.clock.now)
         };
         let Gathered { answers, mut unreachable } = self.inspector.calls.collect_traffic(query).await;
@@ -104,6 +111,8 @@ impl TrafficCollector<'_> {
             }
             let dropping = snapshot.dropping.into_iter().filter(|it| mesh.is_none_or(|mesh| *it.proxy.mesh == *mesh));
             self.events.dropping.extend(dropping.map(|it| (Arc::clone(&zone), it)));
+            let notices = snapshot.notices.into_iter().filter(|(it, _)| mesh.is_none_or(|mesh| *it.mesh == *mesh));
+            self.events.notices.extend(notices.map(|(proxy, notice)| (Arc::clone(&zone), proxy, notice)));
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
             ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));

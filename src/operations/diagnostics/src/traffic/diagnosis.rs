@@ -47,6 +47,7 @@ impl TrafficInspector {
         for (index, explanation) in explanations.into_iter().flatten() {
             facts.add_explanation(&mut problems[index], &explanation);
         }
+        Box::pin(self.try_rollbacks(state, facts, &mut problems, &changes)).await;
         facts.tolerate(&self.tolerated_services, &mut problems);
         problems.iter().map(|problem| (problem.code, facts.describe_problem(problem, &changes))).collect()
     }

@@ -7,5 +7,6 @@ mod check;
 pub(crate) mod collect;
 mod diagnosis;
 pub(crate) mod plaintext;
+pub(crate) mod remedies;
 pub(crate) mod report;
 pub(crate) mod reporting;

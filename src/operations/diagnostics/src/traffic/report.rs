@@ -6,8 +6,8 @@ use std::ops::Range;
 use analysis::explain::{ExplainError, find_dataplane};
 use analysis::preview::{CallRates, MeasuredTraffic};
 use analysis::traffic::{MeshDirectory, TrafficFilter, is_about_other_requests};
-use api_types::{ObservedCalls, ProblemScope, RequestExplanation, TrafficProblem, TrafficReport};
-use call_stats::{CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter};
+use api_types::{ObservedCalls, ProblemScope, RequestExplanation, ServiceTraffic, TrafficProblem, TrafficReport};
+use call_stats::{ARCHIVE_S, CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter, chart_step_s};
 use model::Kri;
 use model::registry::DATAPLANE;
 use store::State;
@@ -22,7 +22,8 @@ const PREVIEW_WINDOW_S: u32 = 300;
 pub struct TrafficOptions {
     /// At most [`Self::WINDOW_MAX_S`].
     pub window_s: u32,
-    pub with_history: bool,
+    /// How far the histories go back, at most [`Self::HISTORY_MAX_S`]; `None` for a report without them.
+    pub history_s: Option<u32>,
     /// Whether a list of services has their callers.
     pub with_edges: bool,
 }
@@ -30,6 +31,8 @@ pub struct TrafficOptions {
 impl TrafficOptions {
     /// Older calls are not kept.
     pub const WINDOW_MAX_S: u32 = RETENTION_S;
+    /// Older totals are not kept.
+    pub const HISTORY_MAX_S: u32 = ARCHIVE_S;
 }
 
 impl TrafficInspector {
@@ -54,11 +57,8 @@ impl TrafficInspector {
         let callers = facts.list_callers(&selected, window_s);
         let total = all.len();
         let mut services = Vec::from_iter(all.into_iter().take(page.end).skip(page.start));
-        if options.with_history {
-            let shown = services.iter().map(|row| row.service.kri.clone()).collect();
-            let ports = collector.query(Some(mesh), Some(&shown), SeriesFilter::History).await;
-            let facts = collector.combine(&directory, ports);
-            services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
+        if let Some(history_s) = options.history_s {
+            add_histories(&mut collector, &directory, mesh, history_s, &mut services).await;
         }
         let problems = select_problems(&problems, |calls| selected.contains(&calls.port.service));
         let report = TrafficReport {
@@ -93,9 +93,9 @@ impl TrafficInspector {
         let facts = collector.combine(&directory, ports).with_problems(&problems);
         let mut services = facts.list_services(&selected, window_s);
         let mut changes = Vec::new();
-        if options.with_history {
+        if let Some(history_s) = options.history_s {
             changes = self.changes.list_changes(state, mesh).await;
-            services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
+            add_histories(&mut collector, &directory, mesh, history_s, &mut services).await;
             changes.extend(selected.iter().flat_map(|service| facts.list_new_instances(service)));
             changes.sort_by_key(|change| std::cmp::Reverse(change.time));
             changes.dedup_by(|a, b| (a.time, &a.resource) == (b.time, &b.resource));
@@ -124,8 +124,7 @@ impl TrafficInspector {
         options: TrafficOptions,
     ) -> TrafficReport {
         let proxies = collector.count_proxies(state, Some(mesh));
-        let mut notes =
-            collector.describe_gaps(if options.with_history { RETENTION_S } else { options.window_s }, proxies);
+        let mut notes = collector.describe_gaps(options.window_s, proxies);
         if self.site.is_federated_zone() {
             notes.push(
                 "Only the proxies of this zone are included. Ask the global control plane for all zones.".to_owned(),
@@ -217,6 +216,21 @@ impl TrafficInspector {
         }
         collector.is_complete(&self.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
     }
+}
+
+async fn add_histories(
+    collector: &mut TrafficCollector<'_>,
+    directory: &MeshDirectory,
+    mesh: &str,
+    history_s: u32,
+    services: &mut [ServiceTraffic],
+) {
+    let shown = services.iter().map(|row| row.service.kri.clone()).collect();
+    collector.history_s = history_s;
+    let ports = collector.query(Some(mesh), Some(&shown), SeriesFilter::History).await;
+    collector.history_s = RETENTION_S;
+    let facts = collector.combine(directory, ports);
+    services.iter_mut().for_each(|row| row.history = facts.list_points(&row.service.kri, chart_step_s(history_s)));
 }
 
 /// The problems of some calls, and their root causes.

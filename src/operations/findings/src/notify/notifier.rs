@@ -18,6 +18,8 @@ use crate::ledger::Ledger;
 
 /// A receiver that gets no notifications is probed this often, so that its failure is known before it is needed.
 const PROBE_INTERVAL: Duration = Duration::from_mins(1);
+/// No receiver can delay its notifications for longer.
+const PAUSE_MAX: Duration = Duration::from_hours(1);
 
 /// The receivers of a replica.
 pub struct Notifier {
@@ -31,6 +33,8 @@ struct Channel {
     posted: PostedAlerts,
     /// `None` after a failure.
     last_success: Option<Instant>,
+    /// The last refusal, and the time before which its `Retry-After` forbids another request.
+    pause: Option<(DeliveryError, Timestamp)>,
 }
 
 /// The incidents that a webhook has accepted.
@@ -42,7 +46,8 @@ impl Notifier {
     /// # Errors
     /// If a URL is invalid, or the CA file is unreadable.
     pub fn from_settings(tree: &SettingsTree, gui_url: &str) -> Result<Self, NotifierError> {
-        let to_channel = |receiver| Channel { receiver, posted: PostedAlerts::default(), last_success: None };
+        let to_channel =
+            |receiver| Channel { receiver, posted: PostedAlerts::default(), last_success: None, pause: None };
         let has_warnings = tree.get(keys::NOTIFICATIONS_INCLUDE_WARNINGS);
         let severity = if has_warnings { CheckSeverity::Warning } else { CheckSeverity::Error };
         Ok(Self {
@@ -96,6 +101,11 @@ impl Channel {
         now: Timestamp,
     ) -> (Delivered, Result<(), DeliveryError>) {
         let mut delivered = Delivered::new();
+        // The clock may have been set back.
+        let is_paused = |until: Timestamp| now < until && now.duration_until(until).unsigned_abs() <= PAUSE_MAX;
+        if let Some((refusal, _)) = self.pause.as_ref().filter(|(_, until)| is_paused(*until)) {
+            return (delivered, Err(refusal.clone()));
+        }
         let mut result = match self.receiver.kind {
             ReceiverKind::Alertmanager => self.post_alerts(ledger, format, now).await,
             ReceiverKind::Webhook | ReceiverKind::Slack => self.post_messages(ledger, format, &mut delivered).await,
@@ -104,6 +114,12 @@ impl Channel {
             result = self.receiver.probe().await;
             self.last_success = Some(Instant::now());
         }
+        self.pause = match &result {
+            Err(refusal @ DeliveryError::Refused { retry_after: Some(asked), .. }) => {
+                Some((refusal.clone(), now + PAUSE_MAX.min(*asked)))
+            }
+            _ => None,
+        };
         (delivered, result)
     }
 

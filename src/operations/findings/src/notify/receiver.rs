@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use identity::client_tls::{Trust, client_config};
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Response, StatusCode, Url};
 use serde::Serialize;
 use settings::{SettingsTree, keys};
 use xxhash_rust::xxh3::xxh3_64;
@@ -23,12 +23,12 @@ pub enum NotifierError {
 }
 
 /// A failed request. The message follows the name of the receiver.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum DeliveryError {
     #[error("is unreachable: {0}")]
     Unreachable(String),
-    #[error("answers with the status {0}")]
-    Refused(StatusCode),
+    #[error("answers with the status {status}")]
+    Refused { status: StatusCode, retry_after: Option<Duration> },
 }
 
 impl From<reqwest::Error> for DeliveryError {
@@ -98,13 +98,13 @@ impl Receiver {
     /// Sends a notification. The user and password of the URL become a header for basic authentication.
     pub(super) async fn post(&self, body: &impl Serialize) -> Result<(), DeliveryError> {
         let url = if self.kind == ReceiverKind::Alertmanager { self.locate_api("alerts") } else { self.url.clone() };
-        require_success(self.client.post(url).json(body).send().await?.status())
+        require_success(&self.client.post(url).json(body).send().await?)
     }
 
     /// Any request to the URL of a webhook may page somebody, so only its server is probed, and any response counts.
     pub(super) async fn probe(&self) -> Result<(), DeliveryError> {
         if self.kind == ReceiverKind::Alertmanager {
-            return require_success(self.client.get(self.locate_api("status")).send().await?.status());
+            return require_success(&self.client.get(self.locate_api("status")).send().await?);
         }
         self.client.head(self.url.origin().ascii_serialization()).send().await?;
         Ok(())
@@ -120,11 +120,13 @@ impl Receiver {
 }
 
 fn build_client(ca_file: &str) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
-    let trust = if ca_file.is_empty() { Trust::System } else { Trust::Pem(std::fs::read_to_string(ca_file)?) };
+    let trust = if ca_file.is_empty() { Trust::System } else { Trust::Pem(text_files::read(ca_file)?) };
     let builder = http_client::connect_outside(client_config(&trust, None)?);
     Ok(builder.user_agent("kuma-cp").timeout(REQUEST_TIMEOUT).build()?)
 }
 
-fn require_success(status: StatusCode) -> Result<(), DeliveryError> {
-    if status.is_success() { Ok(()) } else { Err(DeliveryError::Refused(status)) }
+fn require_success(response: &Response) -> Result<(), DeliveryError> {
+    let status = response.status();
+    let retry_after = http_client::read_retry_after(response.headers(), clock::now());
+    if status.is_success() { Ok(()) } else { Err(DeliveryError::Refused { status, retry_after }) }
 }

@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use xds::Touched;
 use xds::view::PolicyReach;
 
-use crate::{DrainStage, StageFacts, StageObservation, StageRequest};
+use crate::{DrainStage, RolloutBaseline, StageFacts, StageObservation, StageRequest};
 
 const START: u32 = 1_800_000_000;
 const NOW: u32 = START + 30;
@@ -47,12 +47,24 @@ fn observe(table: &TrafficTable, is_connected: bool) -> StageObservation {
     observe_stage(table, is_connected, None)
 }
 
-fn observe_stage(table: &TrafficTable, is_connected: bool, drain: Option<DrainStage>) -> StageObservation {
+fn build_query() -> StageQuery {
     let proxies = [("web-1".into(), "web".into())].into();
-    let query =
-        StageQuery { mesh: "m".to_owned(), proxies, stage_age_s: 30, rollout_age_s: 30, ..StageQuery::default() };
+    StageQuery { mesh: "m".to_owned(), proxies, stage_age_s: 30, rollout_age_s: 30, ..StageQuery::default() }
+}
+
+fn read_traffic(table: &TrafficTable) -> StageTraffic {
     let mut traffic = StageTraffic::default();
-    traffic.add(serde_json::from_value(serde_json::to_value(table.compare_stage(NOW, &query)).unwrap()).unwrap());
+    let sent = serde_json::to_value(table.compare_stage(NOW, &build_query())).unwrap();
+    traffic.add(serde_json::from_value(sent).unwrap());
+    traffic
+}
+
+fn observe_stage(table: &TrafficTable, is_connected: bool, drain: Option<DrainStage>) -> StageObservation {
+    observe_traffic(read_traffic(table), is_connected, drain)
+}
+
+fn observe_traffic(traffic: StageTraffic, is_connected: bool, drain: Option<DrainStage>) -> StageObservation {
+    let query = build_query();
     let services = ["kri_msvc_m___orders_".to_owned()].into();
     let facts = StageFacts {
         request: &StageRequest::default(),
@@ -69,6 +81,25 @@ fn observe_stage(table: &TrafficTable, is_connected: bool, drain: Option<DrainSt
         drain,
     };
     facts.observe()
+}
+
+#[test]
+fn old_failures_are_not_blamed_on_a_change_after_a_restart() {
+    let none = CallTally::default;
+    let earlier = TrafficTable::new(0, 99);
+    record(&earlier, "orders", [calls(1000, 150, 5), none(), none()]);
+    let stored = RolloutBaseline::record("m");
+    let spec = stored.encode(&RolloutBaseline::new(model::Timestamp::UNIX_EPOCH, &read_traffic(&earlier))).unwrap();
+    for (failed, is_restored, is_reverted) in [(150, false, true), (150, true, false), (600, true, true)] {
+        let restarted = TrafficTable::new(0, 99);
+        record(&restarted, "orders", [none(), calls(1000, failed, 5), none()]);
+        let mut traffic = read_traffic(&restarted);
+        if is_restored {
+            stored.decode(&spec).unwrap().restore(&mut traffic);
+        }
+        let problems = observe_traffic(traffic, true, None).problems;
+        assert_eq!(!problems.is_empty(), is_reverted, "{failed}: {problems:?}");
+    }
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! The part of the control plane that serves proxies.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use actors::{ConnectedProxy, LiveStream, ProxyId};
 use api_types::PropagationStatus;
 use call_stats::TrafficTable;
+use futures::future::BoxFuture;
 use model::{Fault, Key};
 use store::Revision;
 use xds::MeshView;
@@ -18,12 +18,12 @@ pub trait RunningControlPlane: Send + Sync + 'static {
     /// The current view of a mesh and its revision; `None` for an unknown mesh.
     fn view(&self, mesh: &str) -> Option<(Arc<MeshView>, Revision)>;
 
-    /// Which connected proxies a revision affects, and which of them run it. Without a revision: which proxies
-    /// run the newest configuration.
-    fn propagation(&self, revision: Option<Revision>) -> PropagationStatus;
+    /// Which connected proxies some revisions affect, and which of them run these. The revisions are in ascending order. Without
+    /// any: which proxies run the newest configuration.
+    fn propagation(&self, revisions: &[Revision]) -> PropagationStatus;
 
-    /// Waits until every connected proxy that a revision affects has answered, or one has rejected it.
-    fn settled(&self, revision: Option<Revision>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+    /// Waits until every connected proxy that these revisions affect has answered, or one has rejected one of them.
+    fn settled<'a>(&'a self, revisions: &'a [Revision]) -> BoxFuture<'a, ()>;
 
     /// The connected proxies, with what could not be applied to them.
     fn proxies(&self, filter: Option<&StatusFilter>) -> Vec<ConnectedProxy>;
@@ -55,16 +55,13 @@ impl RunningControlPlane for actors::ControlPlane {
         actors::ControlPlane::view(self, mesh)
     }
 
-    fn propagation(&self, revision: Option<Revision>) -> PropagationStatus {
-        match revision {
-            Some(revision) => reports::describe_propagation(actors::ControlPlane::propagation(self, revision)),
-            None => reports::describe_propagation(self.standing()),
-        }
+    fn propagation(&self, revisions: &[Revision]) -> PropagationStatus {
+        let has_any = !revisions.is_empty();
+        reports::describe_propagation(if has_any { Self::propagation(self, revisions) } else { self.standing() })
     }
 
-    fn settled(&self, revision: Option<Revision>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let control_plane = self.clone();
-        Box::pin(async move { actors::ControlPlane::settled(&control_plane, revision).await })
+    fn settled<'a>(&'a self, revisions: &'a [Revision]) -> BoxFuture<'a, ()> {
+        Box::pin(Self::settled(self, Some(revisions).filter(|all| !all.is_empty())))
     }
 
     fn proxies(&self, filter: Option<&StatusFilter>) -> Vec<ConnectedProxy> {

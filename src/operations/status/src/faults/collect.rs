@@ -1,6 +1,7 @@
 //! Asks all replicas and zones what is not in effect.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::{UnappliedList, UnappliedStatus};
@@ -53,14 +54,14 @@ impl Question for FilteredZoneFaultsQuestion {
 
 impl FaultCollector {
     /// The faults that the replicas of this control plane know.
-    pub async fn collect_replica_faults(&self) -> UnappliedList {
+    pub async fn collect_replica_faults(self: &Arc<Self>) -> UnappliedList {
         self.collect_replica_faults_for(None).await
     }
 
     /// Like [`Self::collect_replica_faults`], but the list may lack the faults that do not match the filter.
-    pub async fn collect_replica_faults_for(&self, filter: Option<&StatusFilter>) -> UnappliedList {
+    pub async fn collect_replica_faults_for(self: &Arc<Self>, filter: Option<&StatusFilter>) -> UnappliedList {
         let Gathered { answers, unreachable } = self.ask_replicas_for_faults(filter).await;
-        let mut list = UnappliedList { unknown: unreachable, ..self.list_own_faults(filter) };
+        let mut list = UnappliedList { unknown: unreachable, ..self.read_own_faults(filter.cloned()).await };
         for (peer, mut other) in answers {
             other.replicas.iter_mut().for_each(|replica| replica.peer = Some(peer.clone()));
             list.append(other);
@@ -82,7 +83,7 @@ impl FaultCollector {
     /// # Errors
     /// If this process has neither proxies nor zones.
     pub async fn collect_faults(
-        &self,
+        self: &Arc<Self>,
         state: &State,
         key: Option<&Key>,
         filter: Option<&StatusFilter>,

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::gateway_denials::DenialFinder;
 use super::{credentials, gateways, rollouts, zone_ingresses};
 use crate::ask::PeerClient;
+use crate::blocking::run_blocking;
 use crate::components::all::{ExpirySource, UnappliedSource};
 use crate::components::group::Group;
 use crate::components::reports;
@@ -24,6 +25,8 @@ pub struct FaultCollector {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) site: Site,
     pub(crate) instance_id: String,
+    /// When this replica has started.
+    pub(crate) started: model::Timestamp,
     /// `None` if this process serves no proxies.
     pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
     pub(crate) group: Option<Arc<dyn Group>>,
@@ -41,6 +44,12 @@ impl FaultCollector {
     /// The faults that this replica knows, of stored resources, its proxies and its zones. The call does not wait for the store.
     pub fn own_faults(&self) -> UnappliedList {
         self.list_own_faults(None)
+    }
+
+    /// Lists these faults on a blocking thread, because that can check the whole mesh.
+    pub(crate) async fn read_own_faults(self: &Arc<Self>, filter: Option<StatusFilter>) -> UnappliedList {
+        let collector = Arc::clone(self);
+        run_blocking(move || collector.list_own_faults(filter.as_ref())).await
     }
 
     pub(crate) fn list_own_faults(&self, filter: Option<&StatusFilter>) -> UnappliedList {

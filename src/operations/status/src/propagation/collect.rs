@@ -8,8 +8,9 @@ use model::Key;
 use rbac::MeshFilter;
 use tokio::time::{Instant, timeout_at};
 
+use super::awaited::Awaited;
 use super::joining_endpoints::until_joined;
-use super::own::{Awaited, PropagationCollector, until_revision};
+use super::own::{PropagationCollector, until_revision};
 use super::total::conclude;
 use super::{replicas, zones};
 use crate::error::StatusError;
@@ -73,7 +74,7 @@ impl PropagationCollector {
         total = conclude(total);
         total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
         for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
-            proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
+            proxy.other_cause = !super::impact::names_any(&proxy.origins, &keys);
         }
         Ok(total)
     }
@@ -84,7 +85,8 @@ async fn add_gateway_faults(collector: &PropagationCollector, total: &mut Propag
     let state = collector.store.snapshot();
     let denials = &collector.faults.denials;
     let in_zones = denials.collect_denied_routes(&state, keys, &total.unknown).await;
-    let unattached = list_unattached_policies(&state, &collector.site, |key| keys.is_empty() || keys.contains(key));
+    let unattached =
+        list_unattached_policies(&state, &collector.site, |key| keys.is_empty() || keys.binary_search(key).is_ok());
     // `check` names the zones that cannot tell. Waiting for them would never end.
     total.unknown.extend(in_zones.unknown.into_iter().filter(|peer| peer.is_cut_off(peer.zone())));
     total.impact.unapplied.extend(in_zones.items.into_iter().chain(denials.list_denied_routes(&state, keys)));
@@ -98,7 +100,7 @@ async fn collect(
     filter: Option<StatusFilter>,
 ) -> Result<PropagationTotal, StatusError> {
     match (&collector.running, &collector.peers.zones) {
-        (Some(running), _) => Ok(replicas::collect(collector, &**running, awaited, wait, filter).await),
+        (Some(running), _) => Ok(replicas::collect(collector, running, awaited, wait, filter).await),
         (None, Some(_)) => Ok(zones::collect(collector, awaited, wait, filter).await),
         (None, None) => Err(StatusError::NoProxies),
     }

@@ -1,11 +1,12 @@
 //! The impact of a write beyond acknowledgements: affected proxies that are offline, and what it leaves unapplied.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use api_types::{Impact, ProxyName, UnappliedStatus};
+use api_types::{Impact, NamedResource, ProxyName, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::transition::LostProxies;
-use model::{Change, FaultReason, Key, registry};
+use model::{Change, FaultReason, Key, Timestamp, registry};
 use xds::{MeshView, Touched};
 
 use super::outages;
@@ -51,7 +52,7 @@ pub(super) fn measure(
         let is_step = item.reason == FaultReason::WaitingForProxies;
         keys.is_empty()
             || is_step
-            || names_any(item, keys)
+            || names_any(&item.origins, keys)
             || caused.contains(item)
             || is_affected() && obstructs(item, keys)
     });
@@ -91,6 +92,23 @@ pub(super) fn measure_proxies(
     let unapplied = list.items.into_iter().collect();
     let warnings = list.warnings.into_iter().collect();
     Impact { online, offline, unapplied, warnings, ..Impact::default() }
+}
+
+/// Shortly after the start of a replica, the `offline` proxies that have run before it, and not since.
+pub(super) fn list_returning(
+    state: &store::State,
+    offline: &BTreeSet<ProxyName>,
+    started: Timestamp,
+    now: Timestamp,
+) -> BTreeSet<ProxyName> {
+    /// `kuma-dp` pauses for at most five seconds between its attempts to connect.
+    const RETURN_TIME: Duration = Duration::from_secs(10);
+    let is_early = now.duration_since(started).unsigned_abs() < RETURN_TIME;
+    let has_run_before = |proxy: &&ProxyName| {
+        let insight = state.get(&Key::new(registry::DATAPLANE_INSIGHT, &proxy.mesh, &proxy.name));
+        insight.is_some_and(|it| it.meta.modification_time < started)
+    };
+    offline.iter().take_while(|_| is_early).filter(has_run_before).cloned().collect()
 }
 
 /// Finds the lost proxies in the sum of all replicas. `states` are from before and after their reports, so that a proxy is found even
@@ -136,8 +154,8 @@ pub(super) fn add_zone(sum: &mut Impact, zone: &str, other: Impact) {
 pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
     if sum.unfiltered && !keys.is_empty() {
         outages::narrow_to(&mut sum.outages, keys);
-        sum.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
-        sum.warnings.retain(|item| names_any(item, keys) || item.reason == FaultReason::WaitingForProxies);
+        sum.unapplied.retain(|item| names_any(&item.origins, keys) || obstructs(item, keys));
+        sum.warnings.retain(|item| names_any(&item.origins, keys) || item.reason == FaultReason::WaitingForProxies);
     }
 }
 
@@ -155,8 +173,9 @@ fn new_errors(before: &MeshView, after: &MeshView) -> impl Iterator<Item = Unapp
     errors.filter(move |item| !known.contains(&(item.key.clone(), item.reason))).map(|item| (&item).into())
 }
 
-fn names_any(item: &UnappliedStatus, keys: &[Key]) -> bool {
-    item.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)))
+/// Whether one of the origins is among these keys, which are in order.
+pub(super) fn names_any(origins: &[NamedResource], keys: &[Key]) -> bool {
+    origins.iter().filter_map(NamedResource::key).any(|origin| keys.binary_search(&origin).is_ok())
 }
 
 /// Whether an error of a proxy may keep these resources from it. Policies of a kind are merged, and only one of them is named

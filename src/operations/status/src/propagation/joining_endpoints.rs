@@ -15,11 +15,13 @@ use model::{Key, Spec};
 use store::{Event, KindFilter, State, Txn};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::own::{Awaited, PropagationCollector};
+use super::awaited::Awaited;
+use super::own::PropagationCollector;
 
-/// After this time endpoints get calls anyway, so that one slow proxy blocks no rollout. Argo Rollouts keeps the old Pods for 30 s.
+/// After this time only its own sidecar delays an endpoint, so that one slow caller blocks no rollout. Such a caller gets the identity
+/// before the endpoint. Argo Rollouts keeps the old Pods for 30 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after the last acknowledgement, for Envoy's workers and for callers in other zones, which are not asked.
+/// The time after the last acknowledgement, for callers in other zones, which are not asked.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the store stops. Call it only while this replica is the leader.
@@ -41,7 +43,7 @@ pub async fn admit_joining_endpoints(collector: &PropagationCollector) {
             let pending = BTreeSet::from_iter(joining(&state, &key).cloned());
             if !pending.is_empty() && waiting.insert(key.clone()) {
                 tasks.push(async move {
-                    admit(collector, &key, &pending).await;
+                    admit(collector, &key, pending).await;
                     key
                 });
             }
@@ -56,7 +58,7 @@ pub(super) async fn until_joined(collector: &PropagationCollector, awaited: &mut
         Awaited::Newest => {
             collector.store.snapshot().list_kind(MESH_SERVICE).map(|service| service.key.clone()).collect()
         }
-        Awaited::Resource(key, _) => vec![key.clone()],
+        Awaited::Resources(keys, _) => keys.clone(),
         Awaited::Revision(_) => return,
     };
     let mut changes = collector.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
@@ -68,8 +70,8 @@ pub(super) async fn until_joined(collector: &PropagationCollector, awaited: &mut
             return;
         }
         state = collector.store.snapshot();
-        if let Awaited::Resource(key, _) = awaited {
-            *awaited = Awaited::last_change(&state, key.clone());
+        if let Awaited::Resources(keys, _) = awaited {
+            *awaited = Awaited::last_changes(&state, keys.iter().cloned().collect());
         }
     }
 }
@@ -86,19 +88,21 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
         .filter(|pod| pod.state == EndpointState::Joining)
 }
 
-async fn admit(collector: &PropagationCollector, key: &Key, pending: &BTreeSet<PodEndpoint>) {
+async fn admit(collector: &PropagationCollector, key: &Key, mut pending: BTreeSet<PodEndpoint>) {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let zone = collector.site.zone().unwrap_or_default();
     let acknowledged = async {
         let mut changes = collector.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
-        while changes.next().await.is_some() && !are_prepared(&collector.store.snapshot(), key, pending, zone) {}
+        while changes.next().await.is_some() && !are_prepared(&collector.store.snapshot(), key, &pending, zone) {}
         collector.settle(JOIN_TIMEOUT).await
     };
     if timeout_at(deadline, acknowledged).await != Ok(true) {
         tracing::warn!(service = %key, "new endpoints are used before all proxies are configured for them; see kumactl check");
+        let late = collector.collect_propagation().await.map(|report| report.propagation.pending).unwrap_or_default();
+        pending.retain(|pod| !late.iter().any(|proxy| *proxy.mesh == *key.mesh && proxy.name == pod.name));
     }
     sleep(JOIN_PAUSE).await;
-    while let Some(txn) = mark_ready(&collector.store.snapshot(), key, pending) {
+    while let Some(txn) = mark_ready(&collector.store.snapshot(), key, &pending) {
         let Err(error) = collector.store.commit(txn).await else { return };
         tracing::warn!(service = %key, %error, "could not mark new endpoints as ready, will retry");
         sleep(JOIN_PAUSE).await;

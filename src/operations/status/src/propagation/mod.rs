@@ -1,5 +1,6 @@
 //! The second collector: which proxies run a revision, as an [`api_types::PropagationTotal`].
 
+pub(crate) mod awaited;
 pub(crate) mod collect;
 pub(crate) mod impact;
 pub(crate) mod joining_endpoints;

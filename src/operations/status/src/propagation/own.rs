@@ -7,13 +7,14 @@ use std::time::Duration;
 use api_types::{Impact, NamedResource, PropagationStatus, ProxyName};
 use model::Key;
 use model::labels::Site;
-use rbac::MeshFilter;
 use serde::{Deserialize, Serialize};
 use store::{KindFilter, ReadPosition, Revision, State, Store};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::awaited::Awaited;
 use super::impact;
 use crate::ask::PeerClient;
+use crate::blocking::run_blocking;
 use crate::components::running::RunningControlPlane;
 use crate::faults::own::FaultCollector;
 use crate::propagation::unsettled;
@@ -30,69 +31,6 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long a replica waits at least for changes that the asking one already has.
 const CATCH_UP_MIN: Duration = Duration::from_millis(500);
 
-/// A write of more resources counts as one of all resources.
-const RESOURCES_MAX: usize = 256;
-
-/// The change that a client waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Awaited {
-    /// The newest configuration.
-    Newest,
-    /// The write with this revision.
-    Revision(Revision),
-    /// The last change of a resource, with its revision.
-    Resource(Key, Revision),
-}
-
-impl Awaited {
-    /// The last change of a resource that can affect proxies.
-    pub fn last_change(state: &State, key: Key) -> Self {
-        let revision = written::last_change(state, &key, state.revision()).map_or(state.revision(), |(at, _)| at);
-        Self::Resource(key, revision)
-    }
-
-    /// Whether it has written in other meshes than these. A report without their proxies would read as success.
-    pub fn reaches_beyond(&self, state: &State, meshes: &MeshFilter) -> bool {
-        let is_hidden = |key: &Key| {
-            let mesh = if key.kind == model::registry::MESH { &key.name } else { &key.mesh };
-            !mesh.is_empty() && !meshes.contains(mesh)
-        };
-        match self {
-            Self::Newest => false,
-            Self::Resource(key, _) => is_hidden(key),
-            Self::Revision(revision) => {
-                *meshes != MeshFilter::All && written::keys(state, *revision).iter().any(is_hidden)
-            }
-        }
-    }
-
-    pub(crate) fn revision(&self) -> Option<Revision> {
-        match self {
-            Self::Newest => None,
-            Self::Revision(revision) | Self::Resource(_, revision) => Some(*revision),
-        }
-    }
-
-    /// The written resources, and the revision that proxies must acknowledge for them. No resources stand for all.
-    pub(crate) fn resolve(&self, store: &dyn Store) -> (Vec<Key>, Option<Revision>) {
-        match self {
-            Self::Newest => (Vec::new(), None),
-            Self::Resource(key, revision) => (vec![key.clone()], Some(*revision)),
-            Self::Revision(revision) => {
-                let state = store.snapshot();
-                let keys = written::keys(&state, *revision);
-                let changed_at = match &keys[..] {
-                    // The revision may be that of another replica, which means nothing here.
-                    [] if store.epoch().is_some() => None,
-                    [key] => Some(written::last_change(&state, key, *revision).map_or(*revision, |(at, _)| at)),
-                    _ => Some(*revision),
-                };
-                (if keys.len() <= RESOURCES_MAX { keys } else { Vec::new() }, changed_at)
-            }
-        }
-    }
-}
-
 /// Finds out which proxies run a revision: on this replica, on the others, and in the zones.
 #[derive(Clone)]
 pub struct PropagationCollector {
@@ -108,13 +46,16 @@ pub struct PropagationCollector {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ReplicaPropagationQuestion {
-    /// The revision; `None` means the newest configuration.
-    pub(crate) revision: Option<u64>,
-    /// The resources that it wrote.
+    /// The revision, if there is one. Without it and `revisions`, the question is about the newest configuration.
+    pub(super) revision: Option<u64>,
+    /// The revisions, if there are several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) revisions: Vec<u64>,
+    /// The resources that they wrote.
     pub(crate) resources: Vec<NamedResource>,
     /// The newest revision of the replica that asks. A replica with an older one is not done.
     pub(crate) newest: u64,
-    /// Replaces both revisions if each replica counts its own.
+    /// Replaces the revisions if each replica counts its own.
     pub(crate) position: Option<ReadPosition>,
     /// How long to wait for proxies, in milliseconds.
     pub(crate) wait_ms: u64,
@@ -142,73 +83,101 @@ pub(crate) struct PropagationReport {
     /// The proxies that have just left this replica.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) reconnecting: BTreeSet<ProxyName>,
+    /// The offline proxies that may not have noticed yet that this replica is back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) returning: BTreeSet<ProxyName>,
 }
 
 impl ReplicaPropagationQuestion {
     pub(super) fn new(store: &dyn Store, awaited: &Awaited) -> Self {
-        let (keys, revision) = awaited.resolve(store);
-        Self {
-            revision: revision.map(|revision| revision.0),
-            resources: keys.iter().map(NamedResource::from).collect(),
-            newest: store.snapshot().revision().0,
-            ..Self::default()
-        }
+        let (keys, revisions) = awaited.resolve(store);
+        let resources = keys.iter().map(NamedResource::from).collect();
+        let mut question = Self { resources, newest: store.snapshot().revision().0, ..Self::default() };
+        question.set_revisions(revisions);
+        question
+    }
+
+    fn list_revisions(&self) -> BTreeSet<Revision> {
+        self.revision.iter().chain(&self.revisions).copied().map(Revision).collect()
+    }
+
+    fn set_revisions(&mut self, revisions: BTreeSet<Revision>) {
+        self.revisions = revisions.into_iter().map(|revision| revision.0).collect();
+        self.revision = if self.revisions.len() == 1 { self.revisions.pop() } else { None };
     }
 
     /// Asks for the last step of the transitions that have followed a write of these resources. Returns whether there are any.
     pub(super) fn include_last_steps(&mut self, state: &State, keys: &[Key]) -> bool {
-        let steps = unsettled::list_last_steps(state, keys, Revision(self.revision.unwrap_or(u64::MAX)));
-        self.revision = steps.last().map(|(revision, _)| revision.0).or(self.revision);
+        let mut revisions = self.list_revisions();
+        let Some(first) = revisions.first() else { return false };
+        let steps = unsettled::list_last_steps(state, keys, *first);
+        revisions.extend(steps.iter().map(|(revision, _)| revision));
+        self.set_revisions(revisions);
         self.resources.extend(steps.iter().map(|(_, record)| NamedResource::from(record)));
         !steps.is_empty()
     }
 
     /// Answers when the proxies of this replica have answered, one has rejected something, or the wait is over.
-    pub(crate) async fn answer(self, faults: &FaultCollector, running: &dyn RunningControlPlane) -> PropagationReport {
+    pub(crate) async fn answer(
+        self,
+        faults: &Arc<FaultCollector>,
+        running: &Arc<dyn RunningControlPlane>,
+    ) -> PropagationReport {
         let wait = Duration::from_millis(self.wait_ms).min(2 * WAIT_MAX);
         let deadline = Instant::now() + wait;
-        let keys: Vec<_> = self.resources.iter().filter_map(NamedResource::key).collect();
-        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*faults.store, &keys)).await;
-        let revision = caught_up.as_ref().map_or(self.revision.map(Revision), |revision| *revision);
+        let keys = Vec::from_iter(BTreeSet::from_iter(self.resources.iter().filter_map(NamedResource::key)));
+        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.list_own_revisions(&*faults.store, &keys)).await;
+        let mut revisions = caught_up.as_ref().map_or_else(|_| self.list_revisions(), Clone::clone);
         let state = faults.store.snapshot();
         let awaits_status = keys.iter().any(|key| written::awaits_status(&state, key));
-        let revision = revision.map(|revision| written::include_issuer_keys(&state, &keys, revision));
+        if !revisions.is_empty() {
+            revisions.extend(written::list_issuer_revisions(&state, &keys));
+        }
+        let revisions = Vec::from_iter(revisions);
         drop(state);
         if !wait.is_zero() {
-            drop(timeout_at(deadline, running.settled(revision)).await);
+            drop(timeout_at(deadline, running.settled(&revisions)).await);
         }
         let list_connected = || {
             let proxies = (self.with_impact || self.filter.is_some()).then(|| running.proxies(self.filter.as_ref()));
             proxies.iter().flatten().map(|it| ProxyName::new(&it.id.mesh, &it.id.name)).collect()
         };
-        let (mut propagation, connected) = read_while_connected(list_connected, || running.propagation(revision));
+        let (mut propagation, connected) = read_while_connected(list_connected, || running.propagation(&revisions));
         let reconnecting = running.list_reconnecting().iter().map(|id| ProxyName::new(&id.mesh, &id.name)).collect();
         propagation.folded &= caught_up.is_ok() && !awaits_status;
         if !self.with_impact {
             propagation.acknowledged_by.clear();
         }
-        let impact = if let Some(filter) = &self.filter {
+        if let Some(filter) = &self.filter {
             propagation.pending.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
             propagation.rejected.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
-            impact::measure_proxies(faults, running, filter, &connected)
-        } else if self.with_impact {
-            impact::measure(faults, running, &keys, &connected)
-        } else {
-            Impact::default()
+        }
+        let collector = Arc::clone(faults);
+        let running = Arc::clone(running);
+        let impact = match self.filter {
+            Some(filter) => {
+                run_blocking(move || impact::measure_proxies(&collector, &*running, &filter, &connected)).await
+            }
+            None if self.with_impact => {
+                run_blocking(move || impact::measure(&collector, &*running, &keys, &connected)).await
+            }
+            None => Impact::default(),
         };
-        PropagationReport { propagation, impact, reconnecting }
+        let returning = impact::list_returning(&faults.store.snapshot(), &impact.offline, faults.started, clock::now());
+        PropagationReport { propagation, impact, reconnecting, returning }
     }
 
-    /// Waits until this replica has the write, and returns its revision here.
-    async fn own_revision(&self, store: &dyn Store, keys: &[Key]) -> Option<Revision> {
+    /// Waits until this replica has the writes, and returns their revisions here; none for the newest configuration.
+    async fn list_own_revisions(&self, store: &dyn Store, keys: &[Key]) -> BTreeSet<Revision> {
         let Some(position) = &self.position else {
-            until_revision(store, Revision(self.revision.unwrap_or(self.newest))).await;
-            return self.revision.map(Revision);
+            let revisions = self.list_revisions();
+            until_revision(store, revisions.last().copied().unwrap_or(Revision(self.newest))).await;
+            return revisions;
         };
         store.reach(position).await;
-        // Several resources arrive here in several revisions. The newest configuration has them all.
-        let ([key], state) = (keys, store.snapshot()) else { return None };
-        written::last_change(&state, key, state.revision()).map(|(revision, _)| revision)
+        let revisions = written::list_last_revisions(&store.snapshot(), keys);
+        // The newest configuration also has a deletion that this replica does not remember.
+        if revisions.len() == keys.len() { revisions.into_iter().collect() } else { BTreeSet::new() }
     }
 }
 

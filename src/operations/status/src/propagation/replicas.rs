@@ -1,5 +1,6 @@
 //! Which proxies of all replicas run a revision.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::PropagationTotal;
@@ -10,8 +11,9 @@ use model::registry::{CONFIG, MESH_IDENTITY, MESH_SERVICE};
 use store::{KindFilter, Revision};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::awaited::Awaited;
 use super::impact;
-use super::own::{Awaited, PropagationCollector, RETRY_PAUSE, ReplicaPropagationQuestion};
+use super::own::{PropagationCollector, RETRY_PAUSE, ReplicaPropagationQuestion};
 use super::total::sum_replicas;
 use crate::components::running::RunningControlPlane;
 use crate::propagation::unsettled;
@@ -22,14 +24,14 @@ impl PropagationCollector {
     /// happened in time.
     pub async fn settle(&self, wait: Duration) -> bool {
         let Some(running) = &self.running else { return true };
-        settle(self, &**running, ReplicaPropagationQuestion::new(&*self.store, &Awaited::Newest), wait).await.is_some()
+        settle(self, running, ReplicaPropagationQuestion::new(&*self.store, &Awaited::Newest), wait).await.is_some()
     }
 }
 
 /// Returns as soon as nothing is pending or a proxy has rejected something, and at the latest after `wait`.
 pub(crate) async fn collect(
     collector: &PropagationCollector,
-    running: &dyn RunningControlPlane,
+    running: &Arc<dyn RunningControlPlane>,
     awaited: &Awaited,
     wait: Duration,
     filter: Option<StatusFilter>,
@@ -69,7 +71,7 @@ pub(crate) async fn collect(
 /// Waits for a write, and then for all steps of the transition that it has started.
 async fn settle_with_steps(
     collector: &PropagationCollector,
-    running: &dyn RunningControlPlane,
+    running: &Arc<dyn RunningControlPlane>,
     awaited: &Awaited,
     keys: &[Key],
     wait: Duration,
@@ -89,7 +91,7 @@ async fn settle_with_steps(
     }
 }
 
-/// What the proxies have answered.
+/// The answer of the proxies to a change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Answers {
     Accepted,
@@ -105,7 +107,7 @@ fn add_position(collector: &PropagationCollector, question: &ReplicaPropagationQ
 /// time. Replicas that do not answer are asked again.
 async fn settle(
     collector: &PropagationCollector,
-    running: &dyn RunningControlPlane,
+    running: &Arc<dyn RunningControlPlane>,
     mut question: ReplicaPropagationQuestion,
     wait: Duration,
 ) -> Option<Answers> {

@@ -18,6 +18,7 @@ pub(super) fn sum_replicas(
     others: Gathered<PropagationReport, ReplicaAddress>,
 ) -> PropagationTotal {
     let mut reconnecting = own.reconnecting;
+    let mut returning = own.returning;
     let mut total = PropagationTotal {
         propagation: own.propagation,
         impact: own.impact,
@@ -29,14 +30,16 @@ pub(super) fn sum_replicas(
         add(&mut total.propagation, report.propagation);
         impact::add_replica(&mut total.impact, report.impact);
         reconnecting.extend(report.reconnecting);
+        returning.extend(report.returning);
     }
+    count_as_pending(&mut total, returning);
     if total.replicas > 1 {
         count_as_pending(&mut total, reconnecting);
     }
     conclude(total)
 }
 
-/// Counts the proxies that are between two replicas as pending. As offline proxies, a client that waits would skip them.
+/// Counts the proxies that are about to connect as pending. As offline proxies, a client that waits would skip them.
 fn count_as_pending(total: &mut PropagationTotal, reconnecting: BTreeSet<ProxyName>) {
     for proxy in reconnecting {
         if total.impact.offline.remove(&proxy) {
@@ -109,6 +112,7 @@ mod tests {
         PropagationReport {
             impact: Impact::default(),
             reconnecting: BTreeSet::new(),
+            returning: BTreeSet::new(),
             propagation: PropagationStatus {
                 folded: true,
                 concerned,
@@ -169,6 +173,15 @@ mod tests {
         let all = total(target, vec![Ok(source)]);
         assert_eq!(Vec::from_iter(all.propagation.pending.iter().map(|it| &it.name)), ["moving"]);
         assert_eq!((all.complete, all.impact.offline), (false, list(&["down"])));
+    }
+
+    #[test]
+    fn a_proxy_that_may_return_after_a_restart_is_pending_also_with_one_replica() {
+        let mut own = report(1, 1);
+        own.returning = [ProxyName::new("m", "late")].into();
+        own.impact.offline.clone_from(&own.returning);
+        let all = total(own, Vec::new());
+        assert_eq!((all.complete, all.propagation.pending.len(), all.impact.offline.len()), (false, 1, 0));
     }
 
     #[test]

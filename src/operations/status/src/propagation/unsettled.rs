@@ -51,7 +51,7 @@ pub(crate) fn list_last_steps(state: &State, keys: &[Key], written: Revision) ->
     let meshes = keys.iter().filter(|key| is_delayed(key.kind, ANY_CHANGE)).map(name_mesh);
     let records = meshes.filter_map(|mesh| state.get(&Transition::record(mesh, false).key()));
     let subjects = records.chain(keys.iter().filter_map(|key| find_service(state, key)));
-    let changed = subjects.filter_map(|subject| crate::written::last_change(state, &subject.key, state.revision()));
+    let changed = crate::written::list_last_changes(state, subjects.map(|it| &it.key), state.revision()).into_iter();
     let had_steps = |subject: &Resource| {
         ProtocolChange::list(subject).is_some()
             || Record::<Transition>::parse(subject).is_some_and(|it| it.find_step().is_some())

@@ -1,5 +1,6 @@
 //! Which proxies of all zones run a revision of the global control plane.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api_types::{PropagationTotal, RefusalOfZone, UnreachablePeer};
@@ -8,8 +9,9 @@ use futures::stream::FuturesUnordered;
 use store::Revision;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::awaited::Awaited;
 use super::impact;
-use super::own::{Awaited, PropagationCollector, RETRY_PAUSE};
+use super::own::{PropagationCollector, RETRY_PAUSE};
 use super::total::sum_zones;
 use crate::questions::filter::StatusFilter;
 use crate::questions::zone_questions::ZonePropagationQuestion;
@@ -21,15 +23,15 @@ pub(super) async fn collect(
     wait: Duration,
     filter: Option<StatusFilter>,
 ) -> PropagationTotal {
-    let (keys, revision) = awaited.resolve(&*collector.store);
+    let (keys, revisions) = awaited.resolve(&*collector.store);
     if !wait.is_zero() {
         let deadline = Instant::now() + wait;
         // After a timeout the current state is reported.
-        drop(timeout_at(deadline, settle(collector, revision, deadline)).await);
+        drop(timeout_at(deadline, settle(collector, &revisions, deadline)).await);
     }
     let current = collector.store.snapshot().revision();
     let zones = collector.peers.zone_names(&collector.store.snapshot());
-    let question = ZonePropagationQuestion { filter, ..new_question(collector, revision, Duration::ZERO) };
+    let question = ZonePropagationQuestion { filter, ..new_question(collector, &revisions, Duration::ZERO) };
     let mut reports = collector.peers.ask_zones(zones, &question).await;
     // For a client that waits, a zone of Kuma is as unknown as one that is offline.
     for peer in &mut reports.unreachable {
@@ -51,9 +53,9 @@ pub(super) async fn collect(
 }
 
 /// Waits until all zones have answered that nothing is pending, or one that something was rejected.
-async fn settle(collector: &PropagationCollector, revision: Option<Revision>, deadline: Instant) {
+async fn settle(collector: &PropagationCollector, revisions: &BTreeSet<Revision>, deadline: Instant) {
     loop {
-        let question = new_question(collector, revision, deadline.saturating_duration_since(Instant::now()));
+        let question = new_question(collector, revisions, deadline.saturating_duration_since(Instant::now()));
         let zones = collector.peers.zone_names(&collector.store.snapshot());
         let mut answers: FuturesUnordered<_> =
             zones.iter().map(|zone| collector.peers.ask_zone(zone, &question)).collect();
@@ -72,15 +74,15 @@ async fn settle(collector: &PropagationCollector, revision: Option<Revision>, de
     }
 }
 
-/// Without a revision, it asks for the newest configuration.
+/// A zone is asked about one revision, or else about the newest configuration.
 pub(crate) fn new_question(
     collector: &PropagationCollector,
-    revision: Option<Revision>,
+    revisions: &BTreeSet<Revision>,
     wait: Duration,
 ) -> ZonePropagationQuestion {
     ZonePropagationQuestion {
-        revision: revision.unwrap_or_else(|| collector.store.snapshot().revision()).0,
-        newest: revision.is_none(),
+        revision: revisions.last().copied().unwrap_or_else(|| collector.store.snapshot().revision()).0,
+        newest: revisions.len() != 1,
         filter: None,
         wait_ms: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX),
     }

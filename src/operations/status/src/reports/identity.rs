@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList};
+use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, Verdict};
 use controllers::identities::coverage::has_identity;
-use identity::x509::{CaStage, validity_period};
+use identity::x509::CaStage;
 use model::kinds::mesh_identity::SelectedProxies;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
@@ -13,6 +13,7 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_TRUST};
 use model::{Expiry, FaultReason, Key, Resource};
 use store::State;
 
+use super::verdicts::judge_identity;
 use crate::faults::credentials;
 
 const REASONS: [FaultReason; 10] = [
@@ -56,7 +57,8 @@ pub fn report_identity(state: &State, mesh: &str, is_global: bool, list: Unappli
         Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
     });
     let server_ca = crate::control_plane_ca::read(state).ok().flatten();
-    IdentityReport {
+    let report = IdentityReport {
+        verdict: Verdict::default(),
         proxies: dataplanes().count(),
         without_identity: dataplanes().filter(|dataplane| !has_identity(state, dataplane)).count(),
         former_selectors: SelectedProxies::read(mesh, |key| state.get(key))
@@ -66,14 +68,15 @@ pub fn report_identity(state: &State, mesh: &str, is_global: bool, list: Unappli
         rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
         faults: faults.collect(),
         unknown: list.unknown,
-    }
+    };
+    IdentityReport { verdict: judge_identity(&report), ..report }
 }
 
 /// The CA of a MeshTrust that is valid for the longest time.
 fn trusted_ca(trust: &Resource) -> Option<Expiry> {
-    let (issued, expires) = trust.spec::<MeshTrust>()?.pems().filter_map(validity_period).max_by_key(|it| it.1)?;
     let remedy = "replace the CA where it was created; if you wrote the MeshTrust, add the new CA to it";
-    Some(Expiry { key: trust.key.clone(), credential: "trusted CA", not_before: Some(issued), issued, expires, remedy })
+    let pems = String::from_iter(trust.spec::<MeshTrust>()?.pems());
+    credentials::read_bundle(&trust.key, "trusted CA", &pems, remedy)
 }
 
 fn summarize_trust_domains(state: &State, mesh: &str, is_global: bool) -> Vec<TrustDomainSummary> {

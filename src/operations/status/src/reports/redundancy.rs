@@ -1,6 +1,7 @@
 //! Whether the control plane can lose a machine. It works with every store, and without a leader.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use api_types::{
     GroupStatus, RedundancyReport, ReplicaRole, ReplicaSummary, StoreType, UnappliedList, UnreachablePeer,
@@ -11,7 +12,7 @@ use model::labels::Site;
 use crate::faults::own::FaultCollector;
 
 /// Asks all replicas, and decides how many machines may fail.
-pub async fn report_redundancy(faults: &FaultCollector, store_type: StoreType) -> RedundancyReport {
+pub async fn report_redundancy(faults: &Arc<FaultCollector>, store_type: StoreType) -> RedundancyReport {
     let mut list = faults.collect_replica_faults().await;
     list.retain(|item| [DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected].contains(&item.reason));
     let group = faults.group.as_ref().map(|group| group.status());

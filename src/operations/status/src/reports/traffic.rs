@@ -1,7 +1,7 @@
 //! Collects the calls that proxies have reported to the replicas of a zone, or of all zones.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api_types::UnreachablePeer;
@@ -12,6 +12,7 @@ use model::registry::DATAPLANE;
 use serde::{Deserialize, Serialize};
 use store::Store;
 
+use super::charts::Charts;
 use crate::ask::PeerClient;
 use crate::blocking::run_blocking;
 use crate::components::running::RunningControlPlane;
@@ -38,7 +39,7 @@ impl Question for ZoneTrafficQuestion {
     const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
-/// Reads the calls that proxies have reported, from this replica and from the others. Clones share the parsed callers.
+/// Reads the calls that proxies have reported, from this replica and from the others. Clones share the parsed callers and the charts.
 #[derive(Clone)]
 pub struct CallReader {
     pub(crate) store: Arc<dyn Store>,
@@ -47,6 +48,7 @@ pub struct CallReader {
     pub(crate) running: Option<Arc<dyn RunningControlPlane>>,
     pub(crate) peers: PeerClient,
     pub(crate) stored_callers: Arc<StoredCallers>,
+    pub(crate) charts: Arc<Mutex<Charts>>,
 }
 
 impl CallReader {
@@ -67,7 +69,16 @@ impl CallReader {
     }
 
     /// Answers a [`ZoneTrafficQuestion`].
-    pub async fn collect_zone_traffic(&self, mut query: TrafficQuery) -> (TrafficSnapshot, Vec<UnreachablePeer>) {
+    pub async fn collect_zone_traffic(&self, query: TrafficQuery) -> (TrafficSnapshot, Vec<UnreachablePeer>) {
+        let (mut all, unreachable) = self.ask_tables(query.clone()).await;
+        if matches!(query.series, SeriesFilter::History) {
+            all.ports = self.read_archive(query, std::mem::take(&mut all.ports)).await;
+        }
+        (all, unreachable)
+    }
+
+    /// The sum of the tables of all replicas, and the replicas that did not answer.
+    pub(super) async fn ask_tables(&self, mut query: TrafficQuery) -> (TrafficSnapshot, Vec<UnreachablePeer>) {
         if let (SeriesFilter::Suspects(thresholds), Some(peers)) = (&mut query.series, &self.peers.replicas) {
             thresholds.replicas = u32::try_from(peers.members().len()).unwrap_or(u32::MAX).max(1);
         }
@@ -84,6 +95,10 @@ impl CallReader {
             return TrafficSnapshot::default();
         };
         let now = actors::read_traffic_clock();
-        run_blocking(move || table.query(now, &query)).await
+        let is_history = matches!(query.series, SeriesFilter::History);
+        let previous = if is_history { self.read_previous_table(query.clone()).await } else { Vec::new() };
+        let mut snapshot = run_blocking(move || table.query(now, &query)).await;
+        snapshot.ports.extend(previous);
+        snapshot
     }
 }

@@ -20,12 +20,13 @@ use super::late_proxies::{LateProxies, describe_for_wait};
 use super::protocol::ProtocolWait;
 use super::transition::TransitionWait;
 use super::trust::TrustWait;
-use crate::propagation::own::{Awaited, PropagationCollector};
+use crate::propagation::awaited::Awaited;
+use crate::propagation::own::PropagationCollector;
 use crate::propagation::{replicas, zones};
 use crate::questions::question::NoAnswer;
 
-/// How long a report waits for proxies, and the shortest pause after it. Envoy's workers apply a change a moment after its
-/// acknowledgement, and handshakes that have begun must finish.
+/// How long a report waits for proxies, and the shortest pause after it. Handshakes that have begun must finish, and
+/// the proxies of Kuma acknowledge a change before Envoy's workers have it.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 /// The pause in a long wait. A report visits all proxies.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -181,9 +182,9 @@ fn read_skip(state: &State, mesh: &str) -> StageSkip {
 
 async fn report(collector: &PropagationCollector, zone: &str) -> Result<PropagationTotal, NoAnswer> {
     match &collector.running {
-        Some(running) => Ok(replicas::collect(collector, &**running, &Awaited::Newest, PAUSE_MIN, None).await),
+        Some(running) => Ok(replicas::collect(collector, running, &Awaited::Newest, PAUSE_MIN, None).await),
         None => {
-            let question = zones::new_question(collector, None, PAUSE_MIN);
+            let question = zones::new_question(collector, &[].into(), PAUSE_MIN);
             let total = collector.peers.ask_zone(zone, &question).await?;
             Ok(total.unwrap_or_else(|| PropagationTotal::empty(question.revision, question.revision)))
         }

@@ -38,7 +38,7 @@ pub(super) struct Audience {
     pub(super) has_uncertified: bool,
 }
 
-/// What is known about the proxies of one zone.
+/// The late proxies of one zone, as far as they are known.
 #[derive(Debug, Default)]
 struct ZoneWait {
     /// The proxies that were behind in every report so far; `None` before the first. A proxy that was up to date once has the

@@ -7,7 +7,7 @@ use controllers::identities::rotation::published;
 use controllers::identities::zone_trust::authorities;
 use model::Resource;
 use model::kinds::mesh_trust::rollout::{REQUESTED, ROTATING, TrustStage, is_managed_copy};
-use model::registry::MESH_TRUST;
+use model::registry::{DATAPLANE, MESH_TRUST};
 use store::State;
 
 use super::late_proxies::{Audience, GRACE_PERIOD, Obstacle, describe};
@@ -85,8 +85,9 @@ impl TrustWait {
             let has_arrived = age >= *self.copied_after.get_or_insert(age) + GRACE_PERIOD;
             return waiting("its copy to reach the other zones", false).filter(|_| !has_arrived);
         }
-        // The first CA of an identity takes over the proxies of other identities.
+        // The first CA of an identity takes over the proxies of other identities. A zone without proxies has no calls to lose.
         let replaced: Vec<_> = match own.len() {
+            1 if state.in_mesh(DATAPLANE, mesh).next().is_none() => Vec::new(),
             1 => published(state, mesh).flat_map(|other| authorities(other)).collect(),
             _ => own.clone(),
         };

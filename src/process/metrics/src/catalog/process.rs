@@ -53,6 +53,14 @@ pub(super) const AGENT: MetricGroup = MetricGroup {
         gauge("dns_entries_total", "Names of the mesh that the proxy resolves."),
         histogram("dns_config_ready_wait_seconds", Seconds, "Time from the start until the first names arrived."),
         counter("access_log_lines_dropped_total", "Access log lines that could not be sent to a TCP backend.").zeroed(),
+        counter(
+            "telemetry_exports_dropped_total",
+            "Requests that an OpenTelemetry collector has not taken, or only in part.",
+        )
+        .by(&[("signal", &["traces", "logs", "metrics"])])
+        .zeroed(),
+        gauge("application_up", "1 if an application of a MeshMetric has answered this scrape, otherwise 0.")
+            .by(&[("kuma_application", ANY)]),
         gauge(
             "config_from_cache",
             "1 if the proxy has started from its cache, and no control plane has answered since.",

@@ -2,7 +2,7 @@
 
 use crate::setting::{StringMap, Strings, Structs};
 
-/// The path of the section. An unknown key in it is an error, because a misspelled restriction would admit more users.
+/// The path of the section.
 pub const OIDC_SECTION: &str = "apiServer.authn.oidc";
 
 settings! {

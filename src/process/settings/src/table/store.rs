@@ -51,6 +51,8 @@ settings! {
     POSTGRES_USER: str = "kuma", "store.postgres.user", "STORE_POSTGRES_USER";
     /// Password of the role. Logs and the API do not show it.
     POSTGRES_PASSWORD: str = "kuma", "store.postgres.password", "STORE_POSTGRES_PASSWORD";
+    /// A file with the password, which then replaces `password`. Each new connection reads it again.
+    POSTGRES_PASSWORD_FILE: str = "", "store.postgres.passwordFile", "STORE_POSTGRES_PASSWORD_FILE";
     /// Name of the database. Each zone and the global control plane need their own.
     POSTGRES_DB_NAME: str = "kuma", "store.postgres.dbName", "STORE_POSTGRES_DB_NAME";
     POSTGRES_DRIVER_NAME: str = "pgx", "store.postgres.driverName", "STORE_POSTGRES_DRIVER_NAME";

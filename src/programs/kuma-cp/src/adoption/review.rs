@@ -121,8 +121,11 @@ fn compare(report: &mut ImportReport, before: &Resource, after: &Resource) {
 }
 
 fn failure(identity: &Resource) -> Option<&str> {
-    let mut conditions = identity.status::<MeshIdentityStatus>()?.conditions.iter();
-    conditions.find(|it| it.status == ConditionStatus::False).map(|it| it.message.as_str())
+    let conditions = identity.status::<MeshIdentityStatus>()?.conditions.iter();
+    conditions
+        .filter(|it| MeshIdentityStatus::is_own(it))
+        .find(|it| it.status == ConditionStatus::False)
+        .map(|it| it.message.as_str())
 }
 
 /// Reports what would not be in effect. That is an error if it works in Kuma, unless the operator has chosen so.

@@ -3,8 +3,6 @@
 use std::net::IpAddr;
 
 use identity::x509::hosts_of;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The subject alternative names of a certificate.
@@ -52,13 +50,12 @@ impl ServerNames {
 
 /// Whether no certificate in the PEM text is a CA; `false` if the text contains no readable certificate.
 pub(super) fn lacks_authority(pem: &str) -> bool {
-    let says_no = |der: &CertificateDer<'_>| {
+    let says_no = |der: &[u8]| {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
         let constraints = certificate.basic_constraints().ok()?;
         Some(constraints.is_some_and(|constraints| !constraints.value.ca))
     };
-    let answers: Vec<_> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().filter_map(|der| says_no(&der)).collect();
+    let answers: Vec<_> = pem_blocks::read_certificates(pem).iter().flatten().filter_map(|der| says_no(der)).collect();
     !answers.is_empty() && answers.iter().all(|says_no| *says_no)
 }
 

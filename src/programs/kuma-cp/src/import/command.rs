@@ -91,7 +91,7 @@ fn check_certificate(report: &mut ImportReport, settings: &Settings) -> Result<(
     let files = in_work_dir(settings);
     // A new group would replace the certificate of an earlier one.
     let is_raft = matches!(settings.store, StoreSettings::Raft { .. });
-    if !has_pair(&files)? || is_raft && ServerCa::is_of_a_group(&std::fs::read_to_string(&files.certificate)?) {
+    if !has_pair(&files)? || is_raft && ServerCa::is_of_a_group(&text_files::read(&files.certificate)?) {
         report.error(
             settings.work_dir.display(),
             "Proxies and zones would not trust a new server certificate. Set general.tlsCertFile and tlsKeyFile as in Kuma, or \

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use identity::token::KeyRing;
 use model::kinds::workload::WorkloadStatus;
 use model::registry::{self, DATAPLANE, GLOBAL_SECRET, WORKLOAD, ZONE};
@@ -21,21 +21,15 @@ const PAGE_SIZE: usize = 100;
 /// # Errors
 /// If it is no export, or lacks resources.
 pub(super) fn read(file: &Path) -> Result<KumaData> {
-    let text = std::fs::read_to_string(file)?;
+    let text = text_files::read(file)?;
     let mut data = KumaData::default();
     let header = text.lines().next().and_then(|line| line.strip_prefix("# ")).unwrap_or_default();
     let field = |name| header.split(", ").find_map(|field| field.strip_prefix(name)).unwrap_or_default();
     super::kuma_api::check_version(field("Version: "))?;
     data.set_cluster_id(field("ClusterId: "));
-    // The parser limits the size of a text, so it gets one document at a time.
-    for (number, part) in text.split("\n---\n").enumerate() {
-        for document in model::yaml::read_all(part).with_context(|| format!("document {number}"))? {
-            ensure!(
-                document["type"].is_string(),
-                "document {number} is not a resource in the Universal format. {REMEDY}"
-            );
-            data.add(document);
-        }
+    for (number, document) in model::yaml::read_all(&text)?.into_iter().enumerate() {
+        ensure!(document["type"].is_string(), "document {number} is not a resource in the Universal format. {REMEDY}");
+        data.add(document);
     }
     check_complete(&data.state())?;
     let message = "An export lacks this CA. Proxies get a new one when they reconnect";

@@ -100,8 +100,7 @@ impl KumaApi {
     fn new(url: &str, flags: &ImportFlags) -> Result<Self> {
         let is_https = url.starts_with("https://");
         ensure!(is_https || url.starts_with("http://"), "--from-api: expected a URL such as http://localhost:5681");
-        let read =
-            |file: &Path| std::fs::read_to_string(file).with_context(|| format!("could not read {}", file.display()));
+        let read = |file: &Path| text_files::read(file).with_context(|| format!("could not read {}", file.display()));
         let trust = flags.ca_cert_file.as_deref().map(read).transpose()?.map_or(Trust::System, Trust::Pem);
         let client = if is_https {
             http_client::connect_directly(client_config(&trust, None)?)

@@ -12,8 +12,6 @@ use model::Key;
 use model::kinds::secret::INTER_CP_CA;
 use model::registry::GLOBAL_SECRET;
 use rustls::ServerConfig;
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use store::{KindFilter, Store};
 
 use crate::server::certificates::server_builder;
@@ -36,10 +34,10 @@ pub(super) async fn next_ca(store: &dyn Store, known: &[u8]) -> Vec<u8> {
 pub(super) fn endpoints(ca: &[u8], host: &str, settings: &Settings) -> Result<(Arc<ServerConfig>, reqwest::Client)> {
     let ca = CertificatePair::from_bundle(std::str::from_utf8(ca)?).context("inter-cp-ca contains no certificate")?;
     let own = issue_for_hosts(&Authority::load(&ca)?, &[host.to_owned()], Purpose::Both, clock::now())?;
-    let chain = vec![CertificateDer::from_pem_slice(own.certificate_pem.as_bytes())?];
+    let chain = pem_blocks::read_certificates(&own.certificate_pem)?;
     let mut server = server_builder(settings, TlsSection::REPLICAS)?
         .with_client_cert_verifier(client_verifier(&ca.certificate_pem)?)
-        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(own.key_pem.as_bytes())?)?;
+        .with_single_cert(chain, pem_blocks::read_private_key(&own.key_pem)?)?;
     forbid_resumption(&mut server);
     let tls = client_config(&Trust::Pem(ca.certificate_pem), Some((&own.certificate_pem, &own.key_pem)))?;
     Ok((Arc::new(server), http_client::connect_directly(tls).build()?))

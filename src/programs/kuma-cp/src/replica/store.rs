@@ -154,7 +154,7 @@ fn group(data_dir: &Path, join: &[String], peers: &[String], token_file: Option<
         ensure!(!peers.is_empty(), "store.raft.joinTokenFile: a new replica needs the file from `kumactl raft add`");
         return Ok(None);
     };
-    let token = std::fs::read_to_string(file)
+    let token = text_files::read(file)
         .with_context(|| format!("could not read {} (store.raft.joinTokenFile)", file.display()))?;
     Ok(Some(Join { addresses: addresses.to_vec(), token: token.trim().to_owned() }))
 }
@@ -167,8 +167,8 @@ pub(super) fn peer_group(
     listen: Option<SocketAddr>,
 ) -> Result<Option<Peers>> {
     let Some(file) = secret_file.filter(|_| !addresses.is_empty()) else { return Ok(None) };
-    let secret = std::fs::read_to_string(file)
-        .with_context(|| format!("could not read {} (store.raft.secretFile)", file.display()))?;
+    let secret =
+        text_files::read(file).with_context(|| format!("could not read {} (store.raft.secretFile)", file.display()))?;
     let hostname = crate::server::certificates::hostname();
     let own = own_address(addresses, advertise, listen, &hostname).with_context(|| {
         let list = addresses.join(", ");

@@ -1,13 +1,15 @@
 //! What `kumactl check` and the metrics say about the certificates of the servers.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use identity::x509::{CaStage, ServerCa, leading_chain, validity_period};
+use identity::x509::{CaStage, ServerCa, leading_chain};
 use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::GLOBAL_SECRET;
 use model::{Expiry, Fault, FaultReason, Key};
 use server::tls_files::ServedCertificate;
-use status::{StatusComponents, control_plane_ca};
+use settings::{SettingsTree, keys};
+use status::{StatusComponents, control_plane_ca, read_bundle, read_chain};
 
 /// How a certificate of the group is replaced.
 pub(super) const ROTATE: &str = "run `kumactl rotate control-plane-ca`";
@@ -43,19 +45,33 @@ impl CertificateStatus {
             for (credential, pem) in
                 ["server certificate", "control plane CA"].into_iter().zip(leading_chain(&certificate.pem()))
             {
-                let expiry = |(issued, expires)| Expiry {
-                    key: key(),
-                    credential,
-                    not_before: Some(issued),
-                    issued,
-                    expires,
-                    remedy,
-                };
-                expiries.extend(validity_period(&pem).map(expiry));
+                expiries.extend(read_chain(&key(), credential, &pem, remedy));
             }
         }
         expiries
     }
+}
+
+/// Makes the API report on the other certificates that settings name.
+pub(crate) fn report_files(tree: &SettingsTree, status: &mut StatusComponents) {
+    const REMEDY: &str = "replace the file of that setting on each replica, and restart them";
+    let authorities = [
+        (keys::API_HTTPS_TLS_CA_FILE, "CA in apiServer.https.tlsCaFile"),
+        (keys::NOTIFICATIONS_CA_CERT_FILE, "CA in notifications.caCertFile"),
+        (keys::OIDC_CA_FILE, "CA in apiServer.authn.oidc.caFile"),
+        (keys::POSTGRES_TLS_CA_PATH, "CA in store.postgres.tls.caPath"),
+        (keys::ZONE_KDS_ROOT_CA_FILE, "CA in multizone.zone.kds.rootCaFile"),
+    ];
+    let authorities = authorities.map(|(setting, credential)| (tree.get(setting).to_owned(), credential));
+    let client = tree.get(keys::POSTGRES_TLS_CERT_PATH).to_owned();
+    status.expiry_sources.push(Arc::new(move || {
+        // Reading a pipe again would wait forever.
+        let read = |path: &str| Path::new(path).is_file().then(|| text_files::read(path).ok())?;
+        let own = read(&client)
+            .and_then(|pem| read_chain(&key(), "certificate in store.postgres.tls.certPath", &pem, REMEDY));
+        let trusted = authorities.iter().filter_map(|(path, name)| read_bundle(&key(), name, &read(path)?, REMEDY));
+        trusted.chain(own).collect()
+    }));
 }
 
 fn unfinished_rotation(ca: &ServerCa) -> Option<Fault> {

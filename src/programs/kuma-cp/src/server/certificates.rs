@@ -61,7 +61,7 @@ pub(crate) fn server_builder(
 fn client_verifier(file: &Path, settings: &Settings) -> Result<Arc<dyn ClientCertVerifier>> {
     let context =
         || format!("{}: could not read the CAs of clients from {}", keys::API_HTTPS_TLS_CA_FILE, file.display());
-    let pem = fs::read_to_string(file).with_context(context)?;
+    let pem = text_files::read(file).with_context(context)?;
     if settings.tree.get(keys::API_HTTPS_REQUIRE_CLIENT_CERT) {
         identity::client_verifier::client_verifier(&pem).with_context(context)
     } else {

@@ -49,7 +49,7 @@ impl MachineAccess {
 
     /// The CAs in PEM; empty if there is no such file.
     pub(crate) fn read_cas(&self) -> String {
-        self.ca_file.as_ref().and_then(|file| std::fs::read_to_string(file).ok()).unwrap_or_default()
+        self.ca_file.as_ref().and_then(|file| text_files::read(file).ok()).unwrap_or_default()
     }
 
     async fn find_service(&self, suffix: &str) -> Result<Option<ServiceView>, ApiError> {

@@ -12,7 +12,7 @@ use super::validate;
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
-    /// Unknown keys in the file, for example.
+    /// Settings without effect, for example.
     pub(crate) warnings: Vec<String>,
 }
 

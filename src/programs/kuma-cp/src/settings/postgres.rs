@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use postgres_store::{PostgresSettings, PostgresTls};
+use postgres_store::{PostgresPassword, PostgresSettings, PostgresTls};
 use settings::{Setting, SettingsError, SettingsTree, keys};
 
 /// Converts the section.
@@ -46,7 +46,10 @@ pub(crate) fn postgres(tree: &SettingsTree) -> Result<PostgresSettings, Settings
         hosts: required(keys::POSTGRES_HOST)?.split(',').map(|host| host.trim().to_owned()).collect(),
         port: port.ok_or_else(|| invalid(&keys::POSTGRES_PORT, "expected a number from 1 to 65535"))?,
         user: required(keys::POSTGRES_USER)?,
-        password: tree.get(keys::POSTGRES_PASSWORD).to_owned(),
+        password: path(keys::POSTGRES_PASSWORD_FILE).map_or_else(
+            || PostgresPassword::Text(tree.get(keys::POSTGRES_PASSWORD).to_owned()),
+            PostgresPassword::File,
+        ),
         database: required(keys::POSTGRES_DB_NAME)?,
         connect_timeout: Duration::from_secs(timeout_s),
         tls,

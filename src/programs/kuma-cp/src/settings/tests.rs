@@ -57,11 +57,63 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
 }
 
 #[test]
-fn unknown_keys_are_reported_and_ignored() {
-    let Loaded { warnings, .. } = loaded("store: {type: memory, tpye: x}\nnothing: {a: 1}\nmode:\n", &[]).unwrap();
-    assert_eq!(warnings.len(), 2);
-    assert!(warnings[0].starts_with("unknown key nothing in "), "{warnings:?}");
-    assert!(warnings[1].starts_with("unknown key store.tpye in "), "{warnings:?}");
+fn keys_of_kuma_that_mean_nothing_here_are_ignored() {
+    let yaml = "general:
+  tlsCertFile:
+store:
+dnsServer:
+  CIDR: 240.0.0.0/4
+";
+    let Loaded { warnings, .. } = loaded(yaml, &[]).unwrap();
+    assert!(matches!(&warnings[..], [only] if only.contains("line 5: dnsServer.CIDR has no effect")), "{warnings:?}");
+}
+
+#[test]
+fn a_text_stays_as_it_was_written() {
+    for text in ["no", "010", "1e3", "1.10", "0x1F", "2024_01"] {
+        let Loaded { settings, .. } = loaded(&format!("store: {{postgres: {{dbName: {text}}}}}"), &[]).unwrap();
+        assert_eq!(settings.tree.json("store.postgres.dbName"), text);
+    }
+}
+
+#[test]
+fn what_is_ambiguous_is_refused_with_its_line() {
+    for (yaml, message) in [
+        (
+            "store:
+  tpye: raft",
+            "line 2: store.tpye: unknown field (did you mean \"type\"?)",
+        ),
+        (
+            "apiServer:
+  localhostIsAdmin: false",
+            "did you mean \"apiServer.authn.localhostIsAdmin\"?",
+        ),
+        (
+            "store: {type: raft}
+store: {}",
+            "line 2: duplicate key \"store\"",
+        ),
+        (
+            "Store: {type: raft}
+store.type: memory",
+            "line 2: store.type: is set twice",
+        ),
+        (
+            "store:
+  raft:
+    dataDir:",
+            "line 3: store.raft.dataDir: has no value",
+        ),
+        ("apiServer: {authn: {localhostIsAdmin: }}", "line 1: apiServer.authn.localhostIsAdmin: has no value"),
+        ("dpServer: {port: 0443}", "line 1: dpServer.port: 0443 could be octal: write 443"),
+        ("runtime: {universal: {dataplaneCleanupAge: 72}}", "expected a duration with a unit, such as 30s or 1h30m"),
+    ] {
+        let error = loaded(yaml, &[]).unwrap_err();
+        assert!(error.contains(message), "{yaml}: {error}");
+    }
+    let error = loaded("notifications: {slackUrls: 'https://hooks.example/secret'}", &[]).unwrap_err();
+    assert!(error.contains("expected a list") && !error.contains("secret"), "{error}");
 }
 
 #[test]
@@ -124,7 +176,7 @@ fn what_cannot_be_used_is_refused() {
         assert!(error.contains(message), "{yaml}: {error}");
     }
     let missing = load(Some(std::path::Path::new("/no/such")), &|_| None).unwrap_err().to_string();
-    assert!(missing.starts_with("could not read the configuration file '/no/such': check"), "{missing}");
+    assert!(missing.starts_with("could not read the configuration file '/no/such': No such file"), "{missing}");
 }
 
 #[test]
@@ -138,12 +190,6 @@ fn numbers_out_of_range_are_refused_with_kumas_message_if_it_has_one() {
         let error = loaded(yaml, &[]).unwrap_err();
         assert!(error.contains(message), "{yaml}: {error}");
     }
-}
-
-#[test]
-fn a_bare_number_in_a_file_is_nanoseconds() {
-    let Loaded { settings, .. } = loaded("general: {dnsCacheTTL: 1000000000}", &[]).unwrap();
-    assert_eq!(settings.tree.masked()["general"]["dnsCacheTTL"], "1s");
 }
 
 #[test]

@@ -179,6 +179,13 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
         let drain = context.drain.clone();
         tasks.graceful("observed callers", async move { calls.save_callers(&table, drain.cancelled()).await });
     }
+    // Every minute.
+    if inputs.proxies.is_some() {
+        let calls = api.status.calls.clone();
+        let directory = open.settings.work_dir.clone();
+        let drain = context.drain.clone();
+        tasks.graceful("charts", async move { calls.archive_traffic(&directory, drain.cancelled()).await });
+    }
     // Every minute, and every 5 seconds while a provider fails.
     let oidc = Arc::clone(&api.settings.oidc);
     tasks.always("OpenID Connect keys", async move { oidc.run().await });

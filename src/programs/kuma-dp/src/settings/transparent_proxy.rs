@@ -83,10 +83,10 @@ impl TransparentProxy {
             let text = if file == "-" {
                 generation::Generation::current().read_input()?
             } else {
-                std::fs::read_to_string(file)
+                text_files::read(file)
                     .with_context(|| format!("could not read the transparent proxy configuration file '{file}'"))?
             };
-            let layer: Value = serde_saphyr::from_str(&text)
+            let layer = model::yaml::read_strict(&text)
                 .with_context(|| format!("transparent proxy configuration {file} is not valid YAML"))?;
             if let Err(unknown) = transparent_proxy::unknown_keys(&layer).into_result() {
                 tracing::warn!(file, "transparent proxy settings have no effect: {unknown}");

@@ -1,6 +1,5 @@
 //! Values of the chart: its own, those of files, and single ones as `--set` takes them.
 
-use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
@@ -14,7 +13,7 @@ use super::functions::merged;
 pub(super) fn read(files: &[PathBuf], flags: &Value, settings: &[String]) -> Result<Value> {
     let mut given = Value::Object(serde_json::Map::new());
     for file in files {
-        let text = fs::read_to_string(file).with_context(|| format!("could not read {}", file.display()))?;
+        let text = text_files::read(file).with_context(|| format!("could not read {}", file.display()))?;
         let over = model::yaml::read_strict(&text).with_context(|| format!("{} is not valid YAML", file.display()))?;
         if !(over.is_object() || over.is_null()) {
             bail!("{}: expected a map of values", file.display());

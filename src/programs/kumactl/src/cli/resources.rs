@@ -45,6 +45,9 @@ pub(crate) struct DirectoryFlags {
     /// delete the resources of that set that the files no longer have; never a Mesh, Zone or Dataplane
     #[arg(long, requires = "set")]
     prune: bool,
+    /// also prune the policies of this kind that are in no set, in the meshes of the files; can be repeated
+    #[arg(long, value_name = "KIND", requires = "prune", value_delimiter = ',')]
+    claim: Vec<String>,
 }
 
 /// What to do if a directory has subdirectories.
@@ -58,7 +61,7 @@ pub(crate) enum Subdirectories {
 
 impl DirectoryFlags {
     pub(crate) fn to_set(&self) -> Option<ApplySet> {
-        self.set.clone().map(|name| ApplySet { name, prune: self.prune })
+        self.set.clone().map(|name| ApplySet { name, prune: self.prune, claim: self.claim.clone() })
     }
 
     pub(crate) fn subdirectories(&self) -> Subdirectories {
@@ -126,9 +129,12 @@ pub(crate) struct DeleteFlags {
     /// delete nothing, and show what the deletion would change
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
     pub(crate) dry_run: Option<String>,
-    /// wait for up to a minute until the deletion is in effect, with the exit codes of `kumactl wait`
+    /// wait until the deletion is in effect, with the exit codes of `kumactl wait`
     #[arg(long, conflicts_with_all = ["dry_run", "stages"])]
     pub(crate) wait: bool,
+    /// maximum time for --wait [default: 1m]
+    #[arg(long, value_parser = duration, requires = "wait")]
+    pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) staging: StageFlags,
 }

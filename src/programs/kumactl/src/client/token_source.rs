@@ -59,7 +59,7 @@ impl TokenSource {
             },
             Self::Variable(header) => Ok(header.clone()),
             Self::File(path) => {
-                let read = || format_bearer(&std::fs::read_to_string(path)?);
+                let read = || format_bearer(&text_files::read(path)?);
                 read().with_context(|| format!("{FILE_VARIABLE}={}", path.display()))
             }
             Self::Login(server) => {

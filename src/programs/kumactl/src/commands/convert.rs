@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use convert_kuma_2::{Conversion, ConversionNotice};
 
 use crate::cli::{ConvertFlags, Subdirectories};
@@ -32,9 +32,7 @@ async fn resources(flags: &ConvertFlags) -> Result<Conversion> {
     let mut documents = Vec::new();
     for source in &flags.file {
         let files = manifests::read_tree(source, Subdirectories::Warn).await?;
-        for manifests::LocatedDocument { document, .. } in manifests::locate_documents(&files, &BTreeMap::new()) {
-            documents.push(document.map_err(|reason| anyhow!("{source}: {reason}"))?);
-        }
+        documents.extend(manifests::list_documents(&files, &BTreeMap::new())?);
     }
     let has_resource = documents.iter().any(|document| document.get("kind").or(document.get("type")).is_some());
     ensure!(has_resource, "the input has no resources; for Helm values, use --values");

@@ -92,8 +92,7 @@ fn read_requirement(flags: PlatformFlags) -> Result<Option<PlatformRequirement>>
             bail!("--claim {name} is given twice: create a join token for each value");
         }
     }
-    let ca_cert =
-        flags.issuer_ca_cert_file.map(std::fs::read_to_string).transpose().context("--issuer-ca-cert-file")?;
+    let ca_cert = flags.issuer_ca_cert_file.map(text_files::read).transpose().context("--issuer-ca-cert-file")?;
     let audience = flags.audience.unwrap_or_default();
     Ok(Some(PlatformRequirement { issuer, ca_cert, audience, required_claims, machine_claim: flags.machine_claim }))
 }
@@ -130,7 +129,7 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
         RevokeCommand::Token { file } if is_token_id(&file) => RevokeRequest::Token(file.display().to_string()),
         RevokeCommand::Token { file } => {
             // The argument is not quoted, because it may be the token itself.
-            RevokeRequest::Token(std::fs::read_to_string(file).context(
+            RevokeRequest::Token(text_files::read(file).context(
                 "the argument is neither a whole ID from `kumactl get tokens` nor a readable file with a token; \
                  for a join token, run `kumactl revoke join-token`",
             )?)

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use api_types::{Impact, Outage, PropagationStatus, PropagationTotal, ProxyName};
+use api_types::{Impact, Outage, PropagationRequest, PropagationStatus, PropagationTotal, ProxyName};
 use model::{FaultReason, Key};
-use reqwest::StatusCode;
+use reqwest::{Method, StatusCode};
 use tokio::time::Instant;
 
 use super::rollout;
@@ -34,6 +34,7 @@ const OPEN_CONNECTIONS: &str = "note: on connections that are already open, deni
 /// # Errors
 /// If it is rejected or not applied, or after the timeout. The errors name the proxies.
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
+    let deadline = Instant::now() + flags.timeout;
     let (keys, expected) = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
         (Some(revision), ..) => return for_revision(revision, flags.timeout, client).await,
         (None, Some(file), _) => {
@@ -52,7 +53,7 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
         );
     }
     rollout::follow_changes_of(&keys, &expected, Some(flags.timeout), client).await?;
-    for_resources(&keys, flags.timeout, client).await
+    for_write(Awaited::Resources(&keys), deadline, flags.timeout, client).await
 }
 
 fn find_mesh(key: &Key) -> Option<&str> {
@@ -61,18 +62,18 @@ fn find_mesh(key: &Key) -> Option<&str> {
 
 /// The same for a revision.
 pub(super) async fn for_revision(revision: u64, timeout: Duration, client: &Client) -> Result<()> {
-    for_all(&[Awaited::Revision(revision)], timeout, client).await
+    for_write(Awaited::Revision(revision), Instant::now() + timeout, timeout, client).await
 }
 
 /// The same for the last write of each of these resources.
 pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
-    for_all(&keys.iter().map(Awaited::Resource).collect::<Vec<_>>(), timeout, client).await
+    for_write(Awaited::Resources(keys), Instant::now() + timeout, timeout, client).await
 }
 
 /// Waits until the callers of an instance run a write of its Dataplane, by default the last. The instance's own proxy may be
 /// offline or faulty.
 pub(super) async fn for_callers(key: &Key, revision: Option<u64>, timeout: Duration, client: &Client) -> Result<()> {
-    let write = revision.map_or(Awaited::Resource(key), Awaited::Revision);
+    let write = revision.map_or(Awaited::Resources(std::slice::from_ref(key)), Awaited::Revision);
     let (text, _) = until_everywhere(write, Excused::Proxy(key), Instant::now() + timeout, timeout, client).await?;
     println!("{text}");
     Ok(())
@@ -100,22 +101,16 @@ enum Excused<'a> {
 #[derive(Clone, Copy)]
 enum Awaited<'a> {
     Revision(u64),
-    /// The last write of a resource. It has no revision, because on Kubernetes each replica counts its own.
-    Resource(&'a Key),
+    /// The last write of each resource. They have no revisions, because on Kubernetes each replica counts its own.
+    Resources(&'a [Key]),
 }
 
-async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> Result<()> {
-    let deadline = Instant::now() + timeout;
-    let mut denies_calls = false;
-    let mut shown = BTreeSet::new();
-    for write in writes {
-        let (text, denies) = until_everywhere(*write, Excused::Nobody, deadline, timeout, client).await?;
-        denies_calls |= denies;
-        // The resources of one `apply` share a revision.
-        if shown.insert(text.clone()) {
-            println!("{text}");
-        }
+async fn for_write(write: Awaited<'_>, deadline: Instant, timeout: Duration, client: &Client) -> Result<()> {
+    if matches!(write, Awaited::Resources([])) {
+        return Ok(());
     }
+    let (text, denies_calls) = until_everywhere(write, Excused::Nobody, deadline, timeout, client).await?;
+    println!("{text}");
     if denies_calls {
         println!("{OPEN_CONNECTIONS}");
     }
@@ -130,10 +125,15 @@ async fn until_everywhere(
     timeout: Duration,
     client: &Client,
 ) -> Result<(String, bool)> {
-    let query = match write {
-        Awaited::Revision(revision) => format!("revision={revision}"),
-        Awaited::Resource(key) => {
-            query_string(&[("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))])
+    let (query, body) = match write {
+        Awaited::Revision(revision) => (format!("&revision={revision}"), None),
+        Awaited::Resources([key]) => {
+            let fields = [("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))];
+            (format!("&{}", query_string(&fields)), None)
+        }
+        Awaited::Resources(keys) => {
+            let request = PropagationRequest { resources: keys.iter().map(Into::into).collect() };
+            (String::new(), Some(serde_json::to_string(&request)?))
         }
     };
     let started = Instant::now();
@@ -143,8 +143,8 @@ async fn until_everywhere(
         let left = deadline.saturating_duration_since(Instant::now());
         // The first requests are short: an error can be the reason why proxies do not answer.
         let wait = left.min(started.elapsed().clamp(AGAIN_PAUSE, REQUEST_WAIT_MAX));
-        let path = format!("/propagation?{query}&wait={}ms", wait.as_millis());
-        let answer = client.send(reqwest::Method::GET, &path, None).await?;
+        let path = format!("/propagation?wait={}ms{query}", wait.as_millis());
+        let answer = client.send(if body.is_some() { Method::POST } else { Method::GET }, &path, body.clone()).await?;
         // The replica that answers may be behind the one that stored the write.
         let may_arrive = matches!(write, Awaited::Revision(_)) || started.elapsed() < SETTLE_TIME && !left.is_zero();
         let is_busy = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&answer.status);

@@ -48,7 +48,7 @@ impl ConfigFile {
 
     pub(super) fn read(path: &Path) -> Result<Self> {
         let text = private_files::check(path)
-            .and_then(|()| std::fs::read_to_string(path))
+            .and_then(|()| text_files::read(path))
             .with_context(|| format!("Failed to read configuration from file {:?}", path.display().to_string()))?;
         let mut config = parse(&text)
             .with_context(|| format!("Failed to parse configuration from file {:?}", path.display().to_string()))?;
@@ -97,7 +97,7 @@ impl ConfigFile {
 }
 
 fn parse(text: &str) -> Result<Config> {
-    match model::yaml::read(text)? {
+    match model::yaml::parse(text)?.to_json(&model::schema::Schema::for_type::<Config>())? {
         Value::Null => Ok(Config::default()),
         value => Ok(serde_json::from_value(value)?),
     }

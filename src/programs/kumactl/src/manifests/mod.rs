@@ -6,6 +6,6 @@ mod source;
 mod stored;
 
 pub(crate) use kubernetes::SYSTEM_NAMESPACE;
-pub(crate) use parse::{LocatedDocument, Manifest, locate_documents, parse_all};
+pub(crate) use parse::{Manifest, list_documents, parse_all};
 pub(crate) use source::{SourceFile, read, read_tree};
 pub(crate) use stored::locate_stored;

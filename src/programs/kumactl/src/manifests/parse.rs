@@ -1,148 +1,123 @@
 //! Parses and validates the documents of a text.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, anyhow, ensure};
 use model::document::Submission;
-use model::input::kind_hint;
+use model::input::{document_schema, find_kind, kind_hint, list_resources};
 use model::registry::by_name;
+use model::schema::Schema;
+use model::yaml::Node;
 use model::{Document, Key, Kind, Meta, Resource, Scope, Timestamp};
 use serde_json::Value;
 
 use super::kubernetes;
 use super::source::SourceFile;
 
+const UNPARSABLE: &str = "failed to parse resource";
+
 /// A valid resource from a file.
 #[derive(Debug)]
 pub(crate) struct Manifest {
     pub(crate) resource: Resource,
+    /// Its file and line.
+    pub(crate) place: String,
     /// The namespace of a Kubernetes object.
     pub(crate) namespace: Option<String>,
     /// Fields of the document that have no effect.
     pub(crate) warnings: Vec<String>,
 }
 
+/// A resource that has not been validated.
+struct LocatedDocument<'a> {
+    file: &'a str,
+    node: Node,
+    document: Value,
+}
+
+impl LocatedDocument<'_> {
+    /// The file and the line of a field, or of the resource if it has no such field.
+    fn locate(&self, field: &str) -> String {
+        format!("{}: line {}", self.file, self.node.find_line(field))
+    }
+}
+
 /// Parses all documents, and prints all errors to standard error.
 pub(crate) fn parse_all(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
-    let mut manifests = Vec::new();
-    let mut failed = false;
-    for LocatedDocument { place, document } in locate_documents(files, variables) {
-        match document.and_then(parse) {
-            Ok(manifest) => manifests.push(manifest),
-            Err(reason) => {
-                eprintln!("{place}: {reason}");
-                failed = true;
-            }
-        }
-    }
-    if failed {
-        bail!("some resources are invalid: see the errors above");
-    }
-    if manifests.is_empty() {
-        bail!("the input has no resources: check --file");
-    }
-    Ok(manifests)
-}
-
-/// The documents of a text, with lists replaced by their items; for each malformed one, the reason.
-fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<Result<Value, String>> {
-    let of_part = |text| match items(text, variables) {
-        Ok(items) => items.into_iter().map(Ok).collect(),
-        Err(reason) => vec![Err(reason)],
+    let read = |file| match read_documents(file, variables) {
+        Ok(documents) => Vec::from_iter(documents.into_iter().map(parse_located)),
+        Err(error) => vec![Err(error)],
     };
-    split(text).into_iter().flat_map(of_part).collect()
+    let results = Vec::from_iter(files.iter().flat_map(read));
+    results.iter().filter_map(|result| result.as_ref().err()).for_each(|error| eprintln!("{error:#}"));
+    ensure!(results.iter().all(Result::is_ok), "some resources are invalid: see the errors above");
+    ensure!(!results.is_empty(), "the input has no resources: check --file");
+    results.into_iter().collect()
 }
 
-/// A document that has not been validated.
-pub(crate) struct LocatedDocument {
-    /// Its index and, in a directory, its file.
-    pub(crate) place: String,
-    /// Its fields, or why it is malformed.
-    pub(crate) document: Result<Value, String>,
-}
-
-/// The [`documents`] of some files, with their places.
-pub(crate) fn locate_documents(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Vec<LocatedDocument> {
+/// The resources in some files, with lists replaced by their items.
+pub(crate) fn list_documents(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Value>> {
     let mut all = Vec::new();
-    for SourceFile { path, text } in files {
-        let path = path.as_ref().map(|path| format!("{path:?} ")).unwrap_or_default();
-        let places = (0..).map(|index| format!("{path}resource[{index}]"));
-        all.extend(places.zip(documents(text, variables)).map(|(place, document)| LocatedDocument { place, document }));
+    for file in files {
+        all.extend(read_documents(file, variables)?.into_iter().map(|located| located.document));
     }
-    all
+    Ok(all)
 }
 
-/// Splits at lines that start with `---`. The rest of such a line belongs to the next document.
-fn split(text: &str) -> Vec<String> {
-    let mut documents = vec![String::new()];
-    for line in text.lines() {
-        if line.starts_with("---") {
-            let rest = line.trim_start_matches('-').trim();
-            documents.push(if rest.is_empty() { String::new() } else { format!("{rest}\n") });
-        } else if let Some(document) = documents.last_mut() {
-            document.push_str(line);
-            document.push('\n');
-        }
-    }
-    documents
+fn read_documents<'a>(file: &'a SourceFile, variables: &BTreeMap<String, String>) -> Result<Vec<LocatedDocument<'a>>> {
+    let read = || {
+        let rendered = (!variables.is_empty()).then(|| model::mustache::render(&file.text, variables)).transpose()?;
+        let documents = model::yaml::parse_all(rendered.as_ref().unwrap_or(&file.text))?;
+        let convert = |node: &Node| {
+            let document = node.to_json(find_kind(node).map_or(Schema::any(), document_schema))?;
+            Ok(LocatedDocument { file: &file.name, node: node.clone(), document })
+        };
+        documents.iter().flat_map(list_resources).map(convert).collect::<Result<_>>()
+    };
+    read().with_context(|| file.name.clone())
 }
 
-/// The resources in a YAML document: none, one, or the items of a list.
-fn items(text: String, variables: &BTreeMap<String, String>) -> Result<Vec<Value>, String> {
-    let text =
-        if variables.is_empty() { text } else { model::mustache::render(&text, variables).map_err(unparsable)? };
-    let document = model::yaml::read_strict(&text).map_err(unparsable)?;
-    let is_list = document.get("type").is_none() && document["kind"].as_str().is_none_or(|kind| kind.ends_with("List"));
-    Ok(match document["items"].as_array() {
-        Some(items) if is_list => items.clone(),
-        _ if document.is_null() => Vec::new(),
-        _ => vec![document],
+fn parse_located(mut located: LocatedDocument<'_>) -> Result<Manifest> {
+    parse(located.document.take(), located.locate("")).map_err(|error| {
+        // The cause starts with its field.
+        let place = located.locate(&error.root_cause().to_string());
+        error.context(place)
     })
 }
 
-fn unparsable(reason: impl Display) -> String {
-    format!("failed to parse resource: {reason:#}")
-}
-
-fn parse(mut document: Value) -> Result<Manifest, String> {
+fn parse(mut document: Value, place: String) -> Result<Manifest> {
+    ensure!(document.is_object(), "expected the fields of a resource, such as `type: MeshTimeout`");
     let namespace = document["metadata"]["namespace"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
     if document.get("kind").is_some() {
-        document = kubernetes::to_rest(&document).map_err(unparsable)?;
+        document = kubernetes::to_rest(&document).context(UNPARSABLE)?;
     }
     let ty = document["type"].as_str().unwrap_or_default();
-    let Some(kind) = by_name(ty) else {
-        return Err(unparsable(format!(
-            "type: unknown type {ty:?}, expected the type of a Kuma resource{}",
-            kind_hint(ty)
-        )));
-    };
-    let submission = Submission::read_strict(kind, document).map_err(unparsable)?;
+    let unknown = || anyhow!("type: unknown type {ty:?}, expected the type of a Kuma resource{}", kind_hint(ty));
+    let kind = by_name(ty).ok_or_else(unknown).context(UNPARSABLE)?;
+    let submission = Submission::read_strict(kind, document).context(UNPARSABLE)?;
     check(kind, &submission)?;
     let warnings = submission.mesh_warning(kind).into_iter().collect();
     // The control plane recognizes an imported Mesh by its creation time.
     let creation_time = submission.creation_time.unwrap_or_else(zero_time);
     let meta = Meta { labels: submission.labels, creation_time, ..Meta::new(zero_time()) };
     let key = Key::new(kind, &submission.mesh, &submission.name);
-    Ok(Manifest { resource: Resource { key, meta, spec: submission.spec, status: None }, namespace, warnings })
+    Ok(Manifest { resource: Resource { key, meta, spec: submission.spec, status: None }, place, namespace, warnings })
 }
 
-fn check(kind: Kind, submission: &Submission) -> Result<(), String> {
+fn check(kind: Kind, submission: &Submission) -> Result<()> {
     let mut faults = model::names::check_name(&submission.name);
     if kind.scope == Scope::Mesh {
         faults.append(model::names::check_mesh(&submission.mesh));
     }
     faults.append(model::labels::check_syntax(&submission.labels));
-    if !faults.is_empty() {
-        return Err(format!("invalid name, mesh or labels: {faults}"));
-    }
+    faults.into_result().context("invalid name, mesh or labels")?;
     let faults = (kind.codec.validate)(&Document {
         mesh: &submission.mesh,
         name: &submission.name,
         labels: &submission.labels,
         spec: &submission.spec,
     });
-    if faults.is_empty() { Ok(()) } else { Err(format!("failed to parse resource: {faults}")) }
+    faults.into_result().context(UNPARSABLE)
 }
 
 /// Go's zero time, used where a resource has no time yet.
@@ -156,8 +131,15 @@ mod tests {
 
     use super::*;
 
+    impl<T: Into<String>> From<T> for SourceFile {
+        fn from(text: T) -> Self {
+            Self { name: "a.yaml".to_owned(), text: text.into() }
+        }
+    }
+
     fn one(text: &str) -> Result<Resource, String> {
-        parse(model::yaml::read(text).unwrap()).map(|manifest| manifest.resource)
+        let parsed = parse(model::yaml::read(text).unwrap(), String::new());
+        parsed.map(|manifest| manifest.resource).map_err(|error| format!("{error:#}"))
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Reads the text that `--file` names.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use identity::client_tls::{Trust, client_config};
+use model::input::{find_kind, list_resources};
 
 use crate::cli::Subdirectories;
 
@@ -14,23 +14,15 @@ const URL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The content of one file.
 pub(crate) struct SourceFile {
-    /// Only known for the files of a directory.
-    pub(crate) path: Option<PathBuf>,
+    /// Its path or URL, for messages.
+    pub(crate) name: String,
     pub(crate) text: String,
-}
-
-impl<T: Into<String>> From<T> for SourceFile {
-    fn from(text: T) -> Self {
-        Self { path: None, text: text.into() }
-    }
 }
 
 /// Reads a file, a URL or standard input.
 pub(crate) async fn read(source: &str) -> Result<String> {
     if source == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("could not read standard input")?;
-        return Ok(text);
+        return text_files::read_from(std::io::stdin()).context("could not read standard input");
     }
     if source.starts_with("http://") || source.starts_with("https://") {
         return fetch(source).await;
@@ -41,14 +33,15 @@ pub(crate) async fn read(source: &str) -> Result<String> {
 /// The same, or the files of a directory.
 pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> Result<Vec<SourceFile>> {
     if source == "-" || !Path::new(source).is_dir() {
-        return Ok(vec![read(source).await?.into()]);
+        let name = if source == "-" { "standard input" } else { source };
+        return Ok(vec![SourceFile { name: name.to_owned(), text: read(source).await? }]);
     }
     let paths = list_files(Path::new(source), subdirectories)?;
-    paths.into_iter().map(|path| Ok(SourceFile { text: read_file(&path)?, path: Some(path) })).collect()
+    paths.into_iter().map(|path| Ok(SourceFile { text: read_file(&path)?, name: path.display().to_string() })).collect()
 }
 
 fn read_file(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).with_context(|| describe_failure(path))
+    text_files::read(path).with_context(|| describe_failure(path))
 }
 
 fn describe_failure(path: &Path) -> String {
@@ -66,19 +59,25 @@ async fn fetch(url: &str) -> Result<String> {
     if response.status().as_u16() != 200 {
         bail!("could not download {url}: HTTP status {}", response.status());
     }
-    response.text().await.with_context(|| format!("could not download {url}"))
+    let bytes = response.bytes().await.with_context(|| format!("could not download {url}"))?;
+    text_files::read_from(&bytes[..]).with_context(|| format!("could not read {url}"))
 }
 
-/// The YAML and JSON files in a directory, sorted by path. A broken link is one of them, so that reading it fails.
+/// The YAML and JSON files in a directory that are not hidden, sorted by path.
+/// A broken link is one of them, so that reading it fails.
 fn list_files(directory: &Path, subdirectories: Subdirectories) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).with_context(|| describe_failure(directory))? {
         let path = entry.with_context(|| describe_failure(directory))?.path();
         let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default().to_ascii_lowercase();
+        let is_document = ["yaml", "yml", "json"].contains(&&*extension);
         let is_hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
         match subdirectories {
-            _ if is_hidden && !path.is_file() => {}
-            _ if !path.is_dir() => files.extend(["yaml", "yml", "json"].contains(&&*extension).then_some(path)),
+            _ if is_hidden && !(is_document && has_resources(&path)) => {}
+            Subdirectories::Warn if is_hidden => eprintln!("Warning: the hidden file {} is not read", path.display()),
+            // `--prune` would delete them.
+            _ if is_hidden => bail!("the hidden file {} has resources: rename it, or move it away", path.display()),
+            _ if !path.is_dir() => files.extend(is_document.then_some(path)),
             Subdirectories::Read => files.extend(list_files(&path, subdirectories)?),
             Subdirectories::Warn => eprintln!("Warning: the subdirectory {} is not read", path.display()),
             Subdirectories::Refuse => {
@@ -88,4 +87,9 @@ fn list_files(directory: &Path, subdirectories: Subdirectories) -> Result<Vec<Pa
     }
     files.sort();
     Ok(files)
+}
+
+fn has_resources(path: &Path) -> bool {
+    let documents = text_files::read(path).ok().and_then(|text| model::yaml::parse_all(&text).ok());
+    documents.iter().flatten().flat_map(list_resources).any(|resource| find_kind(resource).is_some())
 }

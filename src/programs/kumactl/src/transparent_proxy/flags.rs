@@ -215,8 +215,9 @@ impl InstallFlags {
 fn merge_files(settings: &mut Value, files: &[String], read: impl Fn(&str) -> std::io::Result<String>) -> Result<()> {
     for file in files.iter().filter(|file| !file.is_empty()) {
         let text = read(file).with_context(|| format!("could not read the configuration file '{file}'"))?;
-        let document = model::yaml::read_strict(&text).context("invalid transparent proxy configuration")?;
-        config::unknown_keys(&document).into_result().with_context(|| format!("invalid configuration in {file}"))?;
+        let describe = || format!("invalid configuration in {file}");
+        let document = model::yaml::read_strict(&text).with_context(describe)?;
+        config::unknown_keys(&document).into_result().with_context(describe)?;
         config::merge(settings, document);
     }
     Ok(())

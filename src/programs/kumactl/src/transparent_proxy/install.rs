@@ -1,7 +1,5 @@
 //! `install transparent-proxy`.
 
-use std::io::Read;
-
 use anyhow::{Context, Result};
 use iptables::MachineRules;
 
@@ -46,10 +44,5 @@ pub(crate) fn install(flags: &InstallFlags) -> Result<()> {
 }
 
 pub(super) fn read(file: &str) -> std::io::Result<String> {
-    if file != "-" {
-        return std::fs::read_to_string(file);
-    }
-    let mut text = String::new();
-    std::io::stdin().read_to_string(&mut text)?;
-    Ok(text)
+    if file == "-" { text_files::read_from(std::io::stdin()) } else { text_files::read(file) }
 }

@@ -105,7 +105,7 @@ struct TokenStates<'a> {
     state: &'a State,
     now: Timestamp,
     key_hashes: BTreeMap<Key, Option<String>>,
-    revoked: BTreeMap<KeyRing, BTreeSet<Vec<u8>>>,
+    revoked: BTreeMap<KeyRing, BTreeSet<String>>,
 }
 
 impl<'a> TokenStates<'a> {
@@ -128,9 +128,11 @@ impl<'a> TokenStates<'a> {
     fn is_revoked(&mut self, id: &str, record: &IssuedTokenRecord) -> bool {
         let read_lists = |ring: &KeyRing| {
             let lists = ring.revocations().into_iter().filter_map(|key| secret_data(self.state.get(&key)?));
-            lists.flat_map(|list| Vec::from_iter(revoked_ids(&list).map(<[u8]>::to_vec))).collect()
+            lists
+                .flat_map(|list| Vec::from_iter(revoked_ids(&text_files::decode_lossy(&list)).map(str::to_owned)))
+                .collect()
         };
-        self.revoked.entry(select_key_ring(&record.subject)).or_insert_with_key(read_lists).contains(id.as_bytes())
+        self.revoked.entry(select_key_ring(&record.subject)).or_insert_with_key(read_lists).contains(id)
     }
 
     fn is_key_deleted(&mut self, record: &IssuedTokenRecord) -> bool {

@@ -17,6 +17,7 @@
   import { changeTitle, ON_NEW_RECORD } from "./history";
   import LastChange from "./LastChange.svelte";
   import RollbackDialog from "./RollbackDialog.svelte";
+  import RolloutOutcome from "./RolloutOutcome.svelte";
   import Propagation from "./propagation/Propagation.svelte";
 
   const revision = route.param("revision");
@@ -53,7 +54,9 @@
       {const { entry } = $derived(found)}
       {const { type, mesh, name } = $derived(entry)}
       {const exists = $derived(found.current && entry.action !== "deleted" && !zone)}
-      {#if !found.current}
+      {#if type === "MeshRollout" && !zone}
+        <RolloutOutcome resource={entry} />
+      {:else if !found.current}
         <Answer tone="neutral" title="A later change has replaced this one">
           <p>The control plane does not keep what proxies answered to earlier versions.</p>
           <LastChange resource={entry} />

@@ -43,7 +43,7 @@
     {/if}
     <p><Command command={write.kubectl?.manifest ? `${command} | ${write.kubectl.command}` : command} /></p>
     <PreviewAndSave
-      {write}
+      write={{ ...write, skipStages: true }}
       saveLabel={write.verb === "delete" ? `Delete ${name}` : `Restore ${name}`}
       {onsaved}
       oncancel={onclose}

@@ -31,7 +31,9 @@
     <span class="muted">{[mesh && `mesh ${mesh}`, zone && `zone ${zone}`].filter(Boolean).join(", ")}</span>
   </p>
   <span class="muted">
-    Began <Time at={start} />{#if end}, lasted {duration(Date.parse(end) - Date.parse(start))}{/if}
+    Began <Time at={start} />{#if end}, lasted {duration(Date.parse(end) - Date.parse(start))}, ended <Time
+        at={end}
+      />{/if}
   </span>
 </div>
 <p><Prose text={message} /></p>

@@ -27,7 +27,7 @@
         {#if state !== "Valid"}<p class="muted"><Prose text={capitalize(remedy)} />.</p>{/if}
       </td>
       <td><Badge tone={TONES[state]} label={state} /></td>
-      <td><Time at={expires} /></td>
+      <td class="nowrap">{expires.slice(0, "YYYY-MM-DD".length)} <span class="muted"><Time at={expires} /></span></td>
       {#if global}<td>{zone || "Global"}</td>{/if}
       <td class="nowrap">
         {#if resource.type === "GlobalSecret"}

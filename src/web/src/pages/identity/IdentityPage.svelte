@@ -9,14 +9,12 @@
   import Unanswered from "../../components/Unanswered.svelte";
   import { links } from "../../routing/links";
   import { session } from "../../session/session.svelte";
-  import { now } from "../../text/clock";
   import { count } from "../../text/format";
   import { kumactl } from "../../text/kumactl";
   import Prose from "../../text/Prose.svelte";
   import Credentials from "./Credentials.svelte";
   import Rotations from "./Rotations.svelte";
   import TrustDomains from "./TrustDomains.svelte";
-  import { identityVerdict } from "./verdict";
 
   const mesh = session.mesh;
   const identity = query(
@@ -35,8 +33,7 @@
 
 <Loaded query={identity}>
   {#snippet children(report)}
-    {const verdict = $derived(identityVerdict(report, now()))}
-    <Answer {...verdict}><Prose text={verdict.detail} /></Answer>
+    <Answer {...report.verdict}><Prose text={report.verdict.detail} /></Answer>
     <Unanswered unknown={report.unknown} />
     {#each report.faults as { first, total, warning } (first.reason)}
       <Notice tone={warning ? "warn" : "bad"} title={first.reason}>

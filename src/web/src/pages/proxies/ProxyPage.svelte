@@ -70,7 +70,7 @@
     {const { tone, label } = $derived(PROXY_STATUS[proxy.status])}
     {const state = $derived(proxy.status === "Unknown" ? "in an unknown state" : label.toLowerCase())}
     <Answer tone={tone === "ok" && proxy.faults.length ? "warn" : tone} title="{proxy.displayName} is {state}">
-      {#if tone === "bad"}
+      {#if tone === "bad" && proxy.status !== "Failing"}
         It does not run all of the newest configuration. <a href={links.now()}>Now</a> shows the remedy, and who else is affected.
       {:else}
         {capitalize(proxy.message)}.

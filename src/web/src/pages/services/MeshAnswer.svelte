@@ -24,7 +24,7 @@
 {#if level}
   <Answer
     tone={otherwise.tone === "bad" ? "bad" : severityTone(level)}
-    title="Calls to {count(failing.length, 'service')} {describeTrouble(level, affected)}"
+    title="Calls to {count(failing.length, 'service')} {describeTrouble(level, affected.denied > affected.errors)}"
   >
     {#each failing.slice(0, NAMED) as service, index}{index ? ", " : ""}<a href={serviceLink(service)}>
         {service.displayName}

@@ -12,7 +12,6 @@
     percent,
     severity,
     severityTone,
-    sum,
     trafficTone,
     volume,
     worstSeverity,
@@ -27,18 +26,18 @@
   const problems = $derived(report?.problems ?? []);
   const edges = $derived([...(report?.callers ?? []), ...(report?.outgoing ?? [])].filter(severity));
   const worst = $derived(edges.toSorted((a, b) => severity(b) - severity(a))[0]);
-  const why = $derived(worst && explainEdge(worst));
+  const why = $derived(worst && explainEdge(worst, report?.failedCalls));
 
   const [tone, title] = $derived.by((): [Tone, string] => {
     const level = worstSeverity(problems);
     if (service.status !== "Unavailable" && level) {
       const [first] = problems;
       const isCalled = (it: { service: { kri: string } }) => it.service.kri === first?.service.kri;
-      const [edge, ...others] = edges.filter(isCalled);
+      const [edge, ...others] = edges.filter((it) => isCalled(it) && severity(it) === level);
       const from =
         edge && !others.length ? `from ${edge.caller}${edge.zone === service.zone ? "" : ` in ${edge.zone}`} ` : "";
-      const traffic = edge?.traffic ?? report?.services.find(isCalled)?.traffic ?? sum([]);
-      return [severityTone(level), `Calls ${from}to ${first?.service.displayName} ${describeTrouble(level, traffic)}`];
+      const trouble = describeTrouble(level, Boolean(first?.code.endsWith("Denied")));
+      return [severityTone(level), `Calls ${from}to ${first?.service.displayName} ${trouble}`];
     }
     if (service.status === "Unknown") return [status.tone, `The state of ${name} is unknown`];
     const state = service.status === "External" ? "outside the mesh" : status.label.toLowerCase();

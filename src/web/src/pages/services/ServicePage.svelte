@@ -17,9 +17,10 @@
   import Problems from "../../traffic/Problems.svelte";
   import { WINDOW_SECONDS } from "../../traffic/rates";
   import { current } from "../../traffic/report";
+  import CallCharts from "./CallCharts.svelte";
+  import DrainedInstances from "./DrainedInstances.svelte";
   import FailedCalls from "./FailedCalls.svelte";
   import Instances from "./Instances.svelte";
-  import LastHour from "./LastHour.svelte";
   import { fullName, portList, shortName } from "./names";
   import Routes from "./Routes.svelte";
   import ServiceAnswer from "./ServiceAnswer.svelte";
@@ -34,11 +35,13 @@
   const kri = $derived(summary.data?.kri);
   const argument = $derived(kri ? fullName(kri) : name);
 
+  let wantsDay = $state(false);
   const traffic = query(
     async (signal) => {
       if (!kri || !session.access.viewStats) return undefined;
-      const params = { path: { mesh, service: kri }, query: { window: String(WINDOW_SECONDS), history: true } };
-      return data(api.GET("/meshes/{mesh}/_traffic/{service}", { params, signal }));
+      const day = wantsDay;
+      const params = { path: { mesh, service: kri }, query: { window: String(WINDOW_SECONDS), history: true, day } };
+      return { ...(await data(api.GET("/meshes/{mesh}/_traffic/{service}", { params, signal }))), day };
     },
     { everyMs: 5000 },
   );
@@ -66,11 +69,14 @@
   {#snippet children(service)}
     <ServiceAnswer {service} {report} />
     <Coverage {traffic} />
+    {#if service.type !== "MeshExternalService"}<DrainedInstances {mesh} service={argument} />{/if}
     {#if report}
       <Problems problems={report.problems} />
-      <LastHour
+      <CallCharts
         history={report.services.find((it) => it.service.kri === kri)?.history ?? []}
         changes={report.changes}
+        isDay={traffic.data?.day ?? false}
+        bind:wantsDay
       />
       {#if report.instances.length}<Instances instances={report.instances} />{/if}
       {#if report.routes.length}<Routes routes={report.routes} />{/if}

@@ -11,7 +11,7 @@
   import { session } from "../../session/session.svelte";
   import Prose from "../../text/Prose.svelte";
   import Time from "../../text/Time.svelte";
-  import { queryZones, refusals, zoneStatus } from "./zone-status";
+  import { queryZones, refusals } from "./zone-status";
 
   let { name }: { name: string } = $props();
   const zones = queryZones();
@@ -23,8 +23,7 @@
 
 <Loaded query={zones}>
   {#if zone}
-    {const status = $derived(zoneStatus(zone))}
-    <Answer {...status}><Prose text={status.detail} /></Answer>
+    <Answer {...zone.verdict}><Prose text={zone.verdict.detail} /></Answer>
     {#if refusals(zone).length}
       <Card title="Refused resources" flush>
         <Table label="Refused resources" columns={["Resource", "Refused by", "Reason"]} rows={refusals(zone)}>

@@ -12,7 +12,7 @@
   import { count } from "../../text/format";
   import Prose from "../../text/Prose.svelte";
   import Time from "../../text/Time.svelte";
-  import { queryZones, worstFirst, zoneStatus, zonesVerdict } from "./zone-status";
+  import { queryZones, worstFirst } from "./zone-status";
 
   const zones = queryZones();
   const numbers = ["Changes behind", "Proxies", "Replicas"].map((label) => ({ label, number: true }));
@@ -20,8 +20,7 @@
 
 <Loaded query={zones}>
   {#snippet children(list)}
-    {const verdict = $derived(zonesVerdict(list))}
-    <Answer {...verdict}><Prose text={verdict.detail} /></Answer>
+    <Answer {...list.verdict}><Prose text={list.verdict.detail} /></Answer>
     <Unanswered unknown={list.unknown} />
     <Card flush>
       <Table
@@ -32,7 +31,7 @@
       >
         {#snippet row(zone)}
           <td><a href={links.zone(zone.name)}>{zone.name}</a></td>
-          <td><Badge {...zoneStatus(zone)} /></td>
+          <td><Badge {...zone.verdict} /></td>
           <td class="nowrap">
             {#if zone.since}{zone.online ? "Connected" : "Lost"} <Time at={zone.since} />{:else}–{/if}
           </td>

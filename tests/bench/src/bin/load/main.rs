@@ -4,6 +4,7 @@ mod compare;
 mod envoys;
 mod figures;
 mod fleet;
+mod growth;
 mod idle;
 mod kubernetes;
 mod mesh;
@@ -38,6 +39,10 @@ enum Command {
     Run(run::Flags),
     /// Runs the scenarios on two versions in turn, and prints medians and ratios
     Compare(compare::Flags),
+    /// Times every command and route in a mesh, and in one of ten times its size, and prints the worst growth first
+    ///
+    /// CPU time is that of the control plane and kumactl. The run fails if a command or route has no case.
+    Growth(growth::Flags),
     /// Replaces Pods on a real Kubernetes API server without kubelets, for simulated proxies with and without a scope
     Kubernetes(kubernetes::Flags),
     /// Starts one real sidecar in the production mesh, and measures Envoy's memory and CPU time
@@ -57,6 +62,7 @@ async fn main() -> Result<()> {
         match Cli::parse().command {
             Command::Run(flags) => run::run(flags).await,
             Command::Compare(flags) => compare::run(flags).await,
+            Command::Growth(flags) => growth::run(flags).await,
             Command::Kubernetes(flags) => kubernetes::run(flags).await,
             Command::Sidecar(flags) => sidecar::run(flags).await,
             Command::Envoys(flags) => envoys::run(flags).await,

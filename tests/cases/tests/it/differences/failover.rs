@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{CONNECTION_MANAGER, Difference, HTTP_OPTIONS, is_type, text};
+use super::{CONNECTION_MANAGER, Difference, HTTP_OPTIONS, is_type, items, text};
 
 pub(super) const DIFFERENCES: &[Difference] = &[defaults, keepalives, inbound_passthrough, marked_failures];
 
@@ -48,15 +48,6 @@ fn marked_failures(name: &str, manager: &mut Value) {
     }
     let mapper = |flags: &[&str], key: &str, value: &str| json!({"filter": {"responseFlagFilter": {"flags": flags}}, "headersToAdd": [{"header": {"key": key, "value": value}}]});
     let connect_failure = if name.starts_with("self_inbound_") {
-        let script = "function envoy_on_response(handle) if handle:headers():get('x-kuma-failure') == 'unsent' then \
-            handle:streamInfo():drainConnectionUponCompletion() end end";
-        let drain = json!({"name": "kuma.filters.http.drain_after_unsent", "typedConfig": {
-            "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua", "defaultSourceCode": {"inlineString": script},
-        }});
-        manager["httpFilters"]
-            .as_array_mut()
-            .into_iter()
-            .for_each(|filters| filters.insert(filters.len() - 1, drain.clone()));
         mapper(&["UF"], "x-kuma-failure", "unsent")
     } else if name.starts_with("self_zoneegress_") {
         mapper(&["UF"], "x-envoy-ratelimited", "true")
@@ -117,9 +108,10 @@ fn cluster(cluster: &mut Value) {
             "enforcingConsecutive5xx": 0, "enforcingSuccessRate": 0, "enforcingLocalOriginSuccessRate": 0,
             "baseEjectionTime": "15s", "maxEjectionTime": "50s", "maxEjectionPercent": 100,
         });
-        if cluster.get("healthChecks").is_none() {
-            cluster["commonLbConfig"]["healthyPanicThreshold"] = json!({"value": 1});
-        }
+        cluster["commonLbConfig"]["healthyPanicThreshold"] = json!({"value": 1});
+    }
+    for check in items(cluster, "/healthChecks").iter_mut().filter(|check| check["interval"] == "10s") {
+        or_insert(&mut check["noTrafficInterval"], json!("50s"));
     }
 }
 

@@ -16,6 +16,10 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     prime_table_size,
     shadow_rules,
     malformed_ids,
+    health_check_thresholds,
+    grpc_rate_limits,
+    one_ejection,
+    names_with_only_ipv6,
     super::failover::ingress_connect_timeout,
 ];
 
@@ -27,6 +31,35 @@ fn silent_clients(_: &str, listener: &mut Value) {
             listener["listenerFiltersTimeout"] = json!("0.300s");
         }
         listener["continueOnListenerFiltersTimeout"] = json!(true);
+    }
+}
+
+/// An HTTP check has a valid host name, and an unexpected status counts toward the threshold.
+fn health_check_thresholds(cluster: &str, value: &mut Value) {
+    if let Some(check) = value.get_mut("httpHealthCheck") {
+        check["retriableStatuses"] = json!([{"start": "100", "end": "600"}]);
+        check["host"] = check.get("host").cloned().unwrap_or_else(|| json!(cluster.split('_').nth(5)));
+    }
+}
+
+/// With Envoy's default of 10 percent, a service with fewer than ten instances would never lose one.
+fn one_ejection(_: &str, cluster: &mut Value) {
+    if let Some(detection) = cluster.get_mut("outlierDetection").filter(|it| it["maxEjectionPercent"].is_null()) {
+        detection["alwaysEjectOneHost"] = json!(true);
+    }
+}
+
+/// An external service whose name has no IPv4 address is reached by IPv6.
+fn names_with_only_ipv6(name: &str, cluster: &mut Value) {
+    if name.starts_with("kri_extsvc_") && cluster["dnsLookupFamily"] == "V4_ONLY" {
+        cluster["dnsLookupFamily"] = json!("V4_PREFERRED");
+    }
+}
+
+/// gRPC clients can tell a limit from an outage.
+fn grpc_rate_limits(_: &str, limit: &mut Value) {
+    if is_type(limit, "LocalRateLimit") && limit["filterEnforced"].is_object() {
+        limit["rateLimitedAsResourceExhausted"] = json!(true);
     }
 }
 

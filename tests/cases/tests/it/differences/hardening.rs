@@ -218,7 +218,7 @@ fn permitted_certificates(_: &str, chain: &mut Value) {
     validation["defaultValidationContext"]["matchTypedSubjectAltNames"] = matchers.collect();
 }
 
-/// A new `allow` for a trust domain admits no longer one.
+/// A new `allow` for a trust domain admits no longer one. The action of a fault skips its filter, and allows nothing.
 fn whole_trust_domains(_: &str, rule: &mut Value) {
     fn add_slash(predicate: &mut Value) {
         if let Some(Value::String(prefix)) = predicate.get_mut("prefix")
@@ -228,7 +228,7 @@ fn whole_trust_domains(_: &str, rule: &mut Value) {
         }
         each_child(predicate, add_slash);
     }
-    if rule["onMatch"]["action"].is_object() && !is_denial(rule) {
+    if is_type(&rule["onMatch"]["action"]["typedConfig"], "Action") && !is_denial(rule) {
         rule.get_mut("predicate").into_iter().for_each(add_slash);
     }
 }

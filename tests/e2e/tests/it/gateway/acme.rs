@@ -41,6 +41,18 @@ async fn start_pebble(sandbox: &Sandbox, http_port: u16) -> Result<(Value, [Proc
     ))
 }
 
+/// Puts `acme_front.py` between the control plane and the Pebble of `acme`.
+async fn start_front(sandbox: &Sandbox, acme: &mut Value) -> Result<Process> {
+    let [port] = free_ports()?;
+    let directory = std::mem::replace(&mut acme["directory"], json!(format!("https://127.0.0.1:{port}/dir")));
+    let pebble = directory.as_str().unwrap_or_default().split('/').nth(2).unwrap_or_default();
+    let pem = sandbox.dir().join("pebble.pem");
+    let arguments = ["-c", include_str!("acme_front.py"), &port.to_string(), pebble, &pem.to_string_lossy()];
+    let front = Process::start("front", "/usr/bin/python3".as_ref(), &arguments, &[], sandbox.dir().join("front.log"))?;
+    poll("the front listens", SOON, async || Ok(front.log()), |log| log.contains("listening")).await?;
+    Ok(front)
+}
+
 #[tokio::test]
 async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
     if !has_program("pebble") {
@@ -92,14 +104,15 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_listener_gets_certificates_for_its_routes_and_an_edit_repeats_no_failed_order() -> Result<()> {
+async fn a_listener_gets_one_certificate_for_each_route_in_spite_of_failures_and_edits() -> Result<()> {
     if !has_program("pebble") {
         return Ok(());
     }
     let application = Application::start("app", None).await?;
     let mut mesh = Services::start(&[("app", &application)]).await?;
     let [plain, secure] = free_ports()?;
-    let (acme, _pebble) = start_pebble(&mesh.sandbox, plain).await?;
+    let (mut acme, _pebble) = start_pebble(&mesh.sandbox, plain).await?;
+    let front = start_front(&mesh.sandbox, &mut acme).await?;
     let mut listener = https(secure, "*", &["all"]);
     listener["tls"]["acme"] = json!(true);
     let mut conf = json!({"acme": acme, "listeners": [{"port": plain, "protocol": "HTTP"}, listener]});
@@ -124,6 +137,10 @@ async fn a_listener_gets_certificates_for_its_routes_and_an_edit_repeats_no_fail
         poll("the name has a certificate", SOON, call, |output| output.contains("app: GET")).await?;
     }
     let log = mesh.control_plane.process().log();
-    ensure!(log.matches("could not obtain a certificate").count() == 1, "{log}");
+    // One for the name that is taken, and one for the download.
+    ensure!(log.matches("could not obtain a certificate").count() == 2, "{log}");
+    let has_asked = |requests: &String| requests.matches("GET /renewal/").count() == 2;
+    let requests = poll("the CA is asked when to renew", SOON, async || Ok(front.log()), has_asked).await?;
+    ensure!(requests.matches("POST /finalize").count() == 2, "{requests}");
     Ok(())
 }

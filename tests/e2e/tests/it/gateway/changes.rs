@@ -1,6 +1,7 @@
 //! Changes of a gateway fail no request, and close no connection.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -125,11 +126,22 @@ async fn routes_certificates_and_a_reload_lose_nothing() -> Result<()> {
         mesh.apply("MeshHTTPRoute", "late", route(&["late"], &[rule("/", forward("app"))])).await?;
         expect(&mesh, &format!("late:{plain}"), "app: GET").await
     };
-    under_load(&ca, secure, change).await?;
-    for socket in &mut sockets {
-        echo(socket, "still open").await?;
+    let mut use_sockets = async || {
+        for socket in &mut sockets {
+            echo(socket, "still open").await?;
+        }
+        encrypted.write_u8(7).await?;
+        ensure!(encrypted.read_u8().await? == 7);
+        Ok(())
+    };
+    // A thousand routes can take longer than the idle timeout of a stream.
+    let mut changed = pin!(under_load(&ca, secure, change));
+    let mut pace = tokio::time::interval(Duration::from_secs(30));
+    loop {
+        tokio::select! {
+            result = &mut changed => break result?,
+            _ = pace.tick() => use_sockets().await?,
+        }
     }
-    encrypted.write_u8(7).await?;
-    ensure!(encrypted.read_u8().await? == 7);
-    Ok(())
+    use_sockets().await
 }

@@ -30,6 +30,7 @@ pub(super) const BODIES: &str = "
 /control-plane-ca/advance: {from: {rotation: 9, stage: done}}
 /meshes/{mesh}/_ca-rotation: {}
 /preview: {delete: [{type: MeshTrafficPermission, mesh: default, name: block-client}]}
+/propagation: {resources: [{type: MeshTimeout, mesh: default, name: applied}]}
 /raft/names: {add: [cp.example.com]}
 /raft/rotate-key: {}
 /tokens/dataplane: {mesh: default, workload: web, validFor: 1h}

@@ -13,6 +13,8 @@ use crate::world::{SOON, identity};
 
 /// Every name of the other mesh has this word.
 const HIDDEN: &str = "hidden";
+/// A field in the OpenAPI document that has the word too.
+const SIMILAR_FIELD: &str = "\"hiddenFromDns\"";
 
 /// Each is also the name of a user. The last two have no binding, and no token.
 const ROLES: [&str; 6] = ["viewer", "editor", "admin", "timeouts", "none", "anonymous"];
@@ -76,7 +78,8 @@ impl Probe {
         if self.template == "/raft/restore" {
             request = request.header("content-type", "application/octet-stream");
         } else if !self.body.is_null() {
-            request = request.json(&self.body);
+            // A server may close the connection if it refuses a request before the body has arrived.
+            request = request.json(&self.body).header("connection", "close");
         }
         let mut response = request.send().await?;
         let mut body = Vec::new();
@@ -88,7 +91,8 @@ impl Probe {
         }
         let sent = format!("{} {}", self.path, self.body);
         let known = sent.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| word.contains(HIDDEN));
-        let text = known.fold(String::from_utf8_lossy(&body).into_owned(), |text, name| text.replace(name, ""));
+        let text =
+            known.fold(String::from_utf8_lossy(&body).replace(SIMILAR_FIELD, ""), |text, name| text.replace(name, ""));
         Ok((response.status().as_u16(), text))
     }
 }

@@ -1,5 +1,7 @@
 //! Repeats the daily work of an operator in a mesh that uses many features at once. It takes `SOAK_MINUTES`, or one round.
 
+use std::cell::RefCell;
+
 use fleet::resources::{resource, to_mesh};
 use fleet::{Fleet, FleetMachine, seconds, until};
 use sandbox::manual::code_blocks;
@@ -37,11 +39,21 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         start_load(caller, &format!("new={address}/sleep/0.3 kept={address}/sleep/0.3"));
     }
     let targets = LONG_LIVED.map(|it| (&client, it)).into_iter().chain([(&visitor, "websocket/edge.example:8080")]);
-    let connections = Vec::from_iter(targets.map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))));
+    let connect = || Vec::from_iter(targets.clone().map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))));
+    let older_connections = connect();
     until("the gateway has a certificate", || visitor.run(HTTPS_CALL).code == 0);
+    until("all callers were seen", || {
+        global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
+    });
+    global.sh("kumactl generate permissions | kumactl apply --wait -f -");
+    // Only connections that are newer than the narrow permissions outlive the wide one, so the callers reconnect.
+    for caller in ["client", "edge"].map(|name| fleet.machine(name)) {
+        caller.sh(&format!("kuma-dp reload --pid {}", caller.pid("dp")));
+    }
+    let connections = RefCell::new(Vec::from_iter(connect().into_iter().chain(older_connections)));
     let check = |step: &str| {
         visitor.sh(HTTPS_CALL);
-        for (target, connection) in &connections {
+        for (target, connection) in &*connections.borrow() {
             assert_eq!(connection.send(), "open", "{target} after {step}");
         }
         let calls = client.log("load") + &visitor.log("load");
@@ -52,10 +64,7 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         global.sh(script);
         check(script);
     };
-    until("all callers were seen", || {
-        global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
-    });
-    operate("kumactl generate permissions | kumactl apply --wait -f -");
+    check("the narrow permissions");
     // Up to "Move the mesh to Vault".
     operate(&code_blocks(VAULT_PAGE, "sh")[..4].join("\n"));
 
@@ -84,7 +93,7 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
             "memory has doubled"
         );
     }
-    // The connections are older than the narrow permissions.
+    connections.borrow_mut().truncate(targets.count());
     operate("kumactl delete meshtrafficpermission allow-all --wait");
     assert_lossless(&client);
     assert_lossless(&visitor);

@@ -179,9 +179,17 @@ fn nothing_bypasses_the_proxy_while_its_rules_are_deleted() {
     });
     until("the waiting call succeeds", || stranger.log("waiting") == "vm");
     until("calls work again", || get(&vm, "db.example:8081") == "db");
+    let list_instances = || vm.run("nft list table inet kuma_mesh_instances");
+    let is_redirected = || list_instances().stdout.contains(&format!("{} . 8081", db.ip()));
+    assert!(is_redirected() && !vm.sh("iptables-save").contains(&format!("-d {}", db.ip())));
+    vm.sh("nft flush set inet kuma_mesh_instances instances_v4");
+    until("the set is restored", is_redirected);
     run_without_rules(&db, || assert_eq!(get(&stranger, "db.example:8081"), ""));
+    db.sh("kuma-dp leave");
+    until("the instance is in no set", || !is_redirected() && !list_guard().stdout.contains(&format!("{} .", db.ip())));
 
     vm.sh("kuma-dp leave");
+    assert_ne!(list_instances().code, 0);
     assert_ne!(list_guard().code, 0);
 }
 

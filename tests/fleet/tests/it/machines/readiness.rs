@@ -30,12 +30,11 @@ fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
 
 #[test]
 #[ignore = "long"]
-fn join_says_that_names_do_not_resolve_if_applications_ask_systemd_resolved() {
+fn join_says_that_names_do_not_resolve_if_applications_ask_no_name_server() {
     let Some(fleet) = Fleet::new() else { return };
     let cp = standalone(&fleet);
     let vm = fleet.machine("vm");
-    vm.sh("sed -i 's/^hosts:.*/hosts: files resolve dns/' /etc/nsswitch.conf
-        mkdir -p /run/systemd/resolve; touch /run/systemd/resolve/io.systemd.Resolve");
+    vm.sh("sed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf");
     share_programs(&vm);
     let report = join(&vm, &token(&cp, "--workload web"), TRANSPARENT);
     assert!(report.contains("Ready, but names of the mesh do not resolve"), "{report}");

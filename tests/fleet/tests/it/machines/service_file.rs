@@ -43,7 +43,7 @@ fn a_reload_applies_a_valid_file_and_keeps_the_previous_one_otherwise() {
         (DATAPLANE.replace("protocol", "protocl"), ":6: networking.inbound[0].protocl"),
         (DATAPLANE.replace("8081", "80810"), ":5: networking.inbound[0].port"),
         (DATAPLANE.replace("version", "team"), ":2: labels[\"team\"]: the join token does not allow"),
-        (DATAPLANE.replace("1s", "[1s"), "line "),
+        (DATAPLANE.replace("1s", "[1s"), ":9: illegal placement"),
         (String::new(), "networking: must be defined"),
     ] {
         write_file(&invalid);

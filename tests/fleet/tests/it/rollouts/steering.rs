@@ -72,7 +72,7 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
 
     cp.sh("mkdir -p shop/team && cp policy.json shop/team && echo 'type: Typo' >shop/typo.yaml");
     cp.expect_kumactl("apply -f shop --set shop --prune", 1, "add -R");
-    cp.expect_kumactl("apply -Rf shop --set shop --prune", 1, r#""shop/typo.yaml" resource[0]"#);
+    cp.expect_kumactl("apply -Rf shop --set shop --prune", 1, "shop/typo.yaml: line 1: ");
     cp.sh("rm shop/typo.yaml");
     cp.expect_kumactl("apply -Rf shop --set shop --prune", 0, "a-timeout + Updated");
 }

@@ -83,7 +83,8 @@ fn stop_bad_changes(kills_leader: bool) {
     // No preview knows what these do.
     for (policy, cause, clients) in [
         (lua_patch(FAIL_ALL), "fail (refused by a proxy)", 1..=1),
-        (abort_requests(), "the calls to orders:8080 at the staged proxies fail", 2..=3),
+        // An open connection serves one more request with the previous filter, so the share can be below 100%.
+        (abort_requests(), "% of the calls to orders:8080 + fail (injected fault)", 2..=3),
     ] {
         let started = Instant::now();
         let mut operator = fleet.machine("global");
@@ -102,7 +103,11 @@ fn stop_bad_changes(kills_leader: bool) {
         operator.expect_kumactl("rollout status --timeout 50s", 2, &format!("is reverted: stage 1 failed + {cause}"));
         println!("reverted after {:?}", started.elapsed());
         assert_eq!(read_status(&operator)["stages"][0]["proxies"], 1);
-        assert!(read_status(&operator)["stages"][0]["calls"]["staged"]["failed"].as_u64() > Some(4));
+        // The numbers are those of the zone of the stage. A caller in the other zone may report the failures first.
+        let status = read_status(&operator);
+        let is_remote =
+            status["problems"].to_string().contains("In zone east, 100% of the calls to orders:8080 in zone west");
+        assert!(is_remote || status["stages"][0]["calls"]["staged"]["failed"].as_u64() > Some(4), "{status}");
         until("all proxies run the stored policies", || {
             ["east", "west"]
                 .map(|zone| fleet.machine(zone))

@@ -1,8 +1,11 @@
 //! One mesh has all outages at the same time, each at its own port.
 
+use std::collections::BTreeSet;
+
 use fleet::resources::{allow_all, identity, resource};
-use fleet::{CallKind, Fleet, seconds, until};
+use fleet::{CallKind, CallTraffic, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
+use test_support::poll_blocking;
 use tokio::time::Instant;
 
 use super::observe::{Fault, Switch, await_findings, await_green, list_findings};
@@ -55,8 +58,8 @@ fn at_caller(kind: &str, port: &str, mut item: Value) -> Value {
 }
 
 fn permit(port: &str, action: &str, workload: &str) -> Value {
-    let id = |suffix| format!("spiffe://default.default.mesh.local/workload/{workload}{suffix}");
-    let both = ["", "-2"].map(|suffix| json!({"spiffeID": {"type": "Exact", "value": id(suffix)}}));
+    let id = |name| format!("spiffe://default.default.mesh.local/workload/{name}");
+    let both = [workload, "client-2"].map(|name| json!({"spiffeID": {"type": "Exact", "value": id(name)}}));
     at_server("MeshTrafficPermission", port, json!({action: both}))
 }
 
@@ -83,25 +86,23 @@ fn break_policies() -> Vec<Value> {
     ]
 }
 
-#[test]
-fn check_names_each_cause_within_thirty_seconds() {
-    let Some(fleet) = Fleet::new() else { return };
-    let cp = fleet.control_plane("cp", 1, "");
-    let switch = Switch::default();
+fn bank(cp: &FleetMachine, has_tls: bool) -> Value {
+    let matched = json!({"type": "HostnameGenerator", "port": 80, "protocol": "http"});
+    let endpoint = json!({"address": cp.ip(), "port": 80});
+    resource(
+        "MeshExternalService",
+        "bank",
+        json!({"match": matched, "endpoints": [endpoint], "tls": {"enabled": has_tls}}),
+    )
+}
+
+/// Starts the mesh, and waits until its calls work. They begin with those to the ports of [`OUTAGES`].
+fn start_mesh(fleet: &Fleet, cp: &FleetMachine, switch: &Switch) -> Vec<CallTraffic> {
     cp.serve("0.0.0.0:80");
-    let bank = |has_tls: bool| {
-        let matched = json!({"type": "HostnameGenerator", "port": 80, "protocol": "http"});
-        let endpoint = json!({"address": cp.ip(), "port": 80});
-        resource(
-            "MeshExternalService",
-            "bank",
-            json!({"match": matched, "endpoints": [endpoint], "tls": {"enabled": has_tls}}),
-        )
-    };
     let mut of_egress = allow_all();
     of_egress["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "egress"}});
     cp.apply(
-        &[&[identity("identity"), of_egress, bank(false)][..], &OUTAGES.map(|it| permit(it.0, "allow", "client"))]
+        &[&[identity("identity"), of_egress, bank(cp, false)][..], &OUTAGES.map(|it| permit(it.0, "allow", "client"))]
             .concat(),
     );
     for machine in ["orders-1", "orders-2"] {
@@ -121,21 +122,34 @@ fn check_names_each_cause_within_thirty_seconds() {
     .concat();
     let client = fleet.client("cp", "client", &backends);
     until("both instances are ready", || ["orders-1", "orders-2"].iter().all(|name| fleet.machine(name).is_ready()));
-    let load: Vec<_> = (20001..).take(backends.len()).map(|port| client.traffic(CallKind::Get, port)).collect();
+    let mut load: Vec<_> = (20001..).take(backends.len()).map(|port| client.traffic(CallKind::Get, port)).collect();
     fleet.token("cp", "second", "--workload client-2 --valid-for 24h");
     let outbound = json!({"port": 20001, "backendRef": backend("MeshService", "orders", find_port("intended"))});
-    let _second =
+    let second =
         fleet.proxy("cp", "second", "client-2", json!({"outbound": [outbound]}), "").traffic(CallKind::Get, 20001);
     // The usual latency comes from whole buckets.
     load[0].tally(Instant::now(), seconds(10));
-    await_green(&cp);
+    await_green(cp);
+    load.push(second);
+    load
+}
 
-    cp.apply(&[break_policies(), vec![bank(true)]].concat());
+fn break_everything(fleet: &Fleet, cp: &FleetMachine, switch: &Switch) {
+    cp.apply(&[break_policies(), vec![bank(cp, true)]].concat());
     switch.set(true);
     let only_second = format!("{} -d {}", find_port("tcp-firewall"), fleet.machine("orders-2").ip());
     for rule in [find_port("firewall").to_string(), only_second] {
         fleet.router().sh(&format!("iptables -I FORWARD -p tcp --dport {rule} -j DROP"));
     }
+}
+
+#[test]
+fn check_names_each_cause_within_thirty_seconds() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, "");
+    let switch = Switch::default();
+    let _load = start_mesh(&fleet, &cp, &switch);
+    break_everything(&fleet, &cp, &switch);
     let of_ports =
         OUTAGES.iter().filter(|it| !it.2.is_empty()).map(|(port, _, texts)| format!("to orders:{port}  + {texts}"));
     let others =
@@ -153,6 +167,109 @@ fn check_names_each_cause_within_thirty_seconds() {
         println!("{}", output.text);
         assert!(output.code == code && output.text.contains(text), "{command}");
     }
+}
+
+/// Runs Prometheus with the shipped alerts. They fire without their delay.
+fn start_prometheus(cp: &FleetMachine) {
+    let mut rules: Value =
+        model::yaml::read(include_str!("../../../../../deploy/monitoring/alerts.yaml")).expect("valid rules");
+    for group in rules["groups"].as_array_mut().expect("valid rules") {
+        group["rules"].as_array_mut().expect("valid rules").iter_mut().for_each(|rule| rule["for"] = "0s".into());
+    }
+    cp.write("role.yaml", include_str!("../../../../../deploy/monitoring/prometheus-role.yaml"));
+    cp.sh("kumactl apply -f role.yaml && kumactl generate user-token --name prometheus --valid-for 1h > token");
+    let job = json!({
+        "job_name": "kuma-control-plane", "scheme": "https", "static_configs": [{"targets": ["localhost:5682"]}],
+        "tls_config": {"insecure_skip_verify": true}, "authorization": {"credentials_file": "token"},
+    });
+    let global = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
+    cp.write("alerts.yaml", &rules.to_string());
+    cp.write(
+        "prometheus.yaml",
+        &json!({"global": global, "rule_files": ["alerts.yaml"], "scrape_configs": [job]}).to_string(),
+    );
+    cp.start("prometheus", "prometheus --config.file=prometheus.yaml --web.listen-address=127.0.0.1:9090");
+}
+
+#[test]
+#[ignore = "long"]
+fn an_alert_fires_for_each_outage_with_the_service_and_the_cause_of_top() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, "");
+    start_prometheus(&cp);
+    let switch = Switch::default();
+    let _load = start_mesh(&fleet, &cp, &switch);
+    break_everything(&fleet, &cp, &switch);
+    let list = |items: &Value| items.as_array().cloned().unwrap_or_default();
+    let list_unalerted = || {
+        let alerts: Value =
+            serde_json::from_str(&cp.get(9090, "/api/v1/alerts").unwrap_or_default()).unwrap_or_default();
+        let alerts = Vec::from_iter(list(&alerts["data"]["alerts"]).into_iter().map(|mut it| it["labels"].take()));
+        let fires = |labels: Value| {
+            let wanted = labels.as_object().unwrap();
+            alerts.iter().any(|alert| wanted.iter().all(|(name, value)| alert[name] == *value))
+        };
+        let failing = OUTAGES.iter().map(|it| it.0).filter(|port| !["tcp-firewall", "delay", "empty"].contains(port));
+        let ports = failing.map(|port| ("orders", Some(port))).chain([("nobody", None), ("bank", None)]);
+        let edges =
+            ["orders", "nobody", "bank"].map(|it| list(&cp.api(&format!("/meshes/default/_traffic/{it}"))["callers"]));
+        let is_alerted = |(service, port): &(&str, Option<&str>)| {
+            let own = edges.iter().flatten().filter(|it| it["service"]["name"] == *service);
+            own.filter(|it| port.is_none_or(|port| it["port"] == port)).any(|edge| {
+                let cause = &edge["traffic"]["causes"][0]["label"];
+                let name = &edge["service"]["displayName"];
+                fires(json!({"alertname": "KumaCallsFail", "service": name, "port": edge["port"], "cause": cause}))
+            })
+        };
+        // These two fail no call.
+        let codes = ["RetriesHideFailures", "CallsSlow"].into_iter();
+        let silent = codes
+            .filter(|code| !fires(json!({"service": "kri_msvc_default_default__orders_", "code": code})))
+            .map(|code| (code, None));
+        Vec::from_iter(ports.filter(|it| !is_alerted(it)).chain(silent))
+    };
+    let waited = poll_blocking("all alerts", seconds(90), list_unalerted, Vec::is_empty);
+    waited.unwrap_or_else(|error| {
+        panic!("{error}\n{:?}\n{}", cp.get(9090, "/api/v1/alerts"), cp.run("kumactl top service orders").text)
+    });
+}
+
+/// The rollback that `check` advises for the calls to a port of `orders`.
+fn find_rollback(cp: &FleetMachine, port: &str) -> Option<String> {
+    let report = cp.api("/check");
+    let items = report["findings"].as_array()?.iter().flat_map(|it| it["items"].as_array()).flatten();
+    let own = items.filter(|it| it["message"].as_str().is_some_and(|it| it.contains(&format!("to orders:{port} "))));
+    let details = own.flat_map(|it| it["details"].as_array()).flatten();
+    details.filter_map(|it| it["text"].as_str()).find(|it| it.starts_with("kumactl rollback ")).map(str::to_owned)
+}
+
+#[test]
+#[ignore = "long"]
+fn each_advised_rollback_repairs_its_calls_and_changes_no_others() {
+    const REPAIRED: [&str; 7] = ["denied", "tcp-denied", "route", "health", "limit", "abort", "delay"];
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, "");
+    let load = start_mesh(&fleet, &cp, &Switch::default());
+    // A limit is blamed only if calls worked before, and older calls are kept by the minute.
+    load[0].tally(Instant::now(), seconds(60));
+    // The applications work, so the timeout and the circuit breaker fail no call.
+    let mut broken = BTreeSet::from_iter(REPAIRED.into_iter().chain(["intended", "empty"]));
+    let list_broken = || {
+        let from = Instant::now();
+        let results = OUTAGES.iter().zip(&load).map(|(outage, calls)| (outage.0, calls.tally(from, seconds(1))));
+        BTreeSet::from_iter(results.filter(|(_, it)| !it.failed.is_empty() || it.slowest > seconds(4)).map(|it| it.0))
+    };
+    cp.apply(&break_policies());
+    until("the calls fail", || list_broken() == broken);
+    for port in REPAIRED {
+        let command = poll_blocking(port, seconds(60), || find_rollback(&cp, port), Option::is_some);
+        let command = command.unwrap_or_else(|error| panic!("{error}\n{}", cp.run("kumactl check").text)).unwrap();
+        cp.sh(&command);
+        until(&command, || !list_broken().contains(port));
+        broken.remove(port);
+        assert_eq!(list_broken(), broken, "{command}");
+    }
+    assert_eq!(find_rollback(&cp, "intended"), None);
 }
 
 #[test]

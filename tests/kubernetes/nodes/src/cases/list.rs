@@ -14,6 +14,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("endpoints-switch", Differential(|ns| Box::pin(super::endpoints::switch(ns)))),
     Case::new("services-routing", Differential(|ns| Box::pin(super::service_fields::routing(ns)))),
     Case::new("services-types", Differential(|ns| Box::pin(super::service_fields::types(ns)))),
+    Case::new("services-edits", Differential(|ns| Box::pin(super::service_fields::edits::keep_connections(ns)))),
     Case::new("services-protocol", Meshed(|ns| Box::pin(super::service_fields::protocol::follow_port_name(ns)))),
     Case::new("pods-host-network", Differential(|ns| Box::pin(super::pod_fields::host_network::skipped(ns)))),
     Case::new("pods-node-refused", Meshed(|ns| Box::pin(super::pod_fields::host_network::refused(ns)))),

@@ -1,5 +1,6 @@
 //! The types and fields of Services: sidecars choose the same endpoints as kube-proxy, or an event explains the difference.
 
+pub(super) mod edits;
 pub(super) mod protocol;
 
 use anyhow::{Context, Result};

@@ -104,8 +104,8 @@ impl ServiceFilter {
                 freed.extend(self.addresses.insert(name, listener.address));
             }
         }
-        self.addresses.values().for_each(|address| _ = freed.remove(address));
-        freed.retain(|address| self.used.remove(address));
+        freed.retain(|address| self.used.contains(address) && !self.addresses.values().any(|other| other == address));
+        freed.iter().for_each(|address| _ = self.used.remove(address));
         if !freed.is_empty() {
             self.actions.push(FilterAction::Forget(freed));
         }

@@ -17,7 +17,7 @@ use prost::Message;
 use crate::messages::{
     CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ROUTES, RUNTIME, ResourceId,
 };
-use crate::on_demand::resources::{encode_resource, pack};
+use crate::messages::{encode_resource, pack};
 
 pub(super) const SERVICES: usize = 8;
 pub(super) const PASSTHROUGH: &str = "self_transparentproxy_passthrough_outbound_ipv4";

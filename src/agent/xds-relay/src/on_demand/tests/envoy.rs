@@ -10,8 +10,8 @@ use memchr::memmem;
 use prost::Message;
 
 use super::control_plane::{LAYER, PASSTHROUGH, SERVICES, TYPES, address_of, name_service, parse_type};
+use crate::messages::read_content;
 use crate::messages::{DiscoveryRequest, DiscoveryResponse, ResourceId};
-use crate::on_demand::resources::read_content;
 
 pub(super) struct EncodedEnvoy {
     pub(super) model: Envoy,

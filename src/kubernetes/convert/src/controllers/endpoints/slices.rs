@@ -81,6 +81,7 @@ fn entries(
     let names = |hints: &[HintTarget]| hints.iter().map(|hint| hint.name.clone()).collect();
     let groups = [(proxied, false), (direct, true)].into_iter().filter(|(ports, _)| !ports.is_empty());
     groups.map(move |(ports, without_sidecar)| PodEndpoint {
+        hidden_from_dns: false,
         name: format!("{}.{}", pod.metadata.name, service.metadata.namespace),
         address: of_family.filter(|_| without_sidecar).unwrap_or(&pod.status.pod_ip).to_owned(),
         ports,

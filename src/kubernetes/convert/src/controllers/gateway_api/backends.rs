@@ -147,6 +147,8 @@ impl<'a> RouteFacts<'a> {
             let found = service.spec.ports.iter().find(|own| own.port == port);
             let mut reference = refer_to_service(namespace, &backend.name);
             reference["sectionName"] = found.map_or_else(|| port.to_string(), |found| found.section_name()).into();
+            // The MeshService gets a new name of the port before or after the route.
+            reference["port"] = port.into();
             (reference, found.is_some())
         } else {
             let Some(found) = self.destination(stored_kind, namespace, &backend.name) else {

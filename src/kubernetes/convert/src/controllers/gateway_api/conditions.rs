@@ -10,6 +10,10 @@ use crate::objects::read;
 /// The `controllerName` of GatewayClasses, and of our entries in a status.
 pub(super) const CONTROLLER: &str = "gateways.kuma.io/controller";
 
+/// The types of conditions that this controller writes or removes.
+const OWN_TYPES: [&str; 6] =
+    ["Accepted", "Conflicted", "InsecureFrontendValidationMode", "PartiallyInvalid", "Programmed", "ResolvedRefs"];
+
 /// Why a condition is false.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReferenceError {
@@ -59,7 +63,8 @@ pub(super) struct StatusCondition {
     status: Truth,
     reason: String,
     message: String,
-    observed_generation: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    observed_generation: Option<i64>,
     last_transition_time: String,
 }
 
@@ -96,9 +101,16 @@ impl Conditions<'_> {
             status,
             reason: reason.to_owned(),
             message: shortened(message.to_owned()),
-            observed_generation: self.generation,
+            observed_generation: Some(self.generation),
             last_transition_time: since.unwrap_or(self.now).to_owned(),
         }
+    }
+
+    /// The whole list: `own`, and the conditions of other controllers in their places.
+    pub(super) fn complete(&self, mut own: Vec<StatusCondition>) -> Vec<StatusCondition> {
+        let others = self.previous.iter().enumerate().filter(|(_, it)| !OWN_TYPES.contains(&&*it.kind));
+        others.for_each(|(at, other)| own.insert(at.min(own.len()), other.clone()));
+        own
     }
 
     pub(super) fn true_unless(&self, kind: &str, error: Option<&ReferenceError>) -> StatusCondition {
@@ -158,4 +170,19 @@ pub(super) fn replace_entries(stored: &[Value], own: impl Iterator<Item = Status
     let (previous, others): (Vec<_>, Vec<_>) = stored.iter().cloned().partition(is_own);
     let is_same = own.len() == previous.len() && own.iter().all(|entry| previous.contains(entry));
     (!is_same).then(|| [others, own].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_conditions_of_other_controllers_stay_as_they_are() {
+        let other = json!({"type": "dns.example/Published", "status": "True", "reason": "Done", "message": "", "lastTransitionTime": "t"});
+        let previous: Vec<StatusCondition> =
+            serde_json::from_value(json!([other, {"type": "Conflicted", "status": "True"}])).unwrap();
+        let new = Conditions { previous: &previous, generation: 2, now: "now" };
+        let accepted = new.true_unless("Accepted", None);
+        assert_eq!(json!(new.complete(vec![accepted.clone()])), json!([other, accepted]));
+    }
 }

@@ -80,7 +80,7 @@ impl ParentStatus {
         let dropped = self.dropped.as_ref().filter(|_| self.refusal.is_none());
         conditions.extend(dropped.map(|message| new.build("PartiallyInvalid", true, "UnsupportedValue", message)));
         conditions.extend(self.hold.as_ref().map(|hold| new.true_unless(PROGRAMMED, Some(hold))));
-        StatusEntry::new(parent, conditions)
+        StatusEntry::new(parent, new.complete(conditions))
     }
 }
 

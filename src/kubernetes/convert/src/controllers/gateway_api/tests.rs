@@ -114,6 +114,11 @@ fn a_rule_is_translated_whole() {
         reference["weight"] = weight.into();
         reference
     };
+    let to_next = |section: &str, port: u16| {
+        let mut reference = to("next", section);
+        reference["port"] = port.into();
+        reference
+    };
     let expected = json!({"targetRef": {"kind": "Mesh"}, "to": [{"targetRef": to("web", "http"), "rules": [{
         "matches": [{"path": {"type": "PathPrefix", "value": "/v2"}, "method": "GET",
             "headers": [{"type": "Exact", "name": "x-a", "value": "1"}],
@@ -121,9 +126,9 @@ fn a_rule_is_translated_whole() {
         "default": {
             "filters": [
                 {"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "x-b", "value": "2"}]}},
-                {"type": "RequestMirror", "requestMirror": {"backendRef": to("next", "81")}},
+                {"type": "RequestMirror", "requestMirror": {"backendRef": to_next("81", 81)}},
             ],
-            "backendRefs": [weighted(to("next", "http"), 9), weighted(to("ms", "90"), 1)],
+            "backendRefs": [weighted(to_next("http", 80), 9), weighted(to("ms", "90"), 1)],
         },
     }]}]});
     assert_eq!(outcome.routes[0].spec, expected);

@@ -44,6 +44,9 @@ pub struct PodEndpoint {
     /// Whether the Pod is being deleted, so that nobody expects it to become ready again.
     #[serde(skip_serializing_if = "is_default")]
     pub terminating: bool,
+    /// For a headless Service, whose Pods get calls in any state: whether its name leaves the Pod out, because that is not ready.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hidden_from_dns: bool,
     /// Whether the Pod is known to have no sidecar on these ports. A missing Dataplane does not mean that.
     #[serde(skip_serializing_if = "is_default")]
     pub without_sidecar: bool,

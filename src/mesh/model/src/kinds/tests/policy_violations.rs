@@ -301,7 +301,7 @@ fn rate_limits_and_violations() {
             (json!({}), "spec: at least one of 'to' or 'rules' has to be defined"),
             (
                 json!({"rules": [{"default": {"local": {"tcp": {"disabled": true}}}}]}),
-                "spec.rules: must not be defined",
+                "spec.rules: must not be defined for the whole mesh: to limit all proxies, add `targetRef: {kind: Dataplane}`",
             ),
             (
                 json!({"targetRef": dataplane, "to": [{"targetRef": {"kind": "Mesh"}, "default": {}}]}),

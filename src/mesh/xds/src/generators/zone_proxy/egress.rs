@@ -1,12 +1,14 @@
 //! Zone egress: terminates the mTLS of the mesh, and connects to external services with their own TLS
 //! settings.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::sni::{self, SniError};
 
 use super::super::envoy_builders::{
-    cluster_route, prefix_match, route_configuration, tcp_proxy, workload_connection_manager, workload_http_options,
+    choose_lookup_family, cluster_route, match_any_value, prefix_match, route_configuration, tcp_proxy,
+    workload_connection_manager, workload_http_options,
 };
 use super::super::external_tls::{ExternalTls, ExternalTlsError};
 use super::super::internal_addresses::InternalAddresses;
@@ -14,14 +16,21 @@ use super::super::outbound::{Endpoint, load_assignment};
 use super::super::tls::{TlsIdentity, transport_socket};
 use super::listener::{ZoneListener, server_name_match};
 use crate::envoy::cluster::Cluster;
-use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, TransportSocketMatch};
+use crate::envoy::cluster::cluster::{ClusterDiscoveryType, DiscoveryType, TransportSocketMatch};
+use crate::envoy::core::address::Address;
+use crate::envoy::endpoint::lb_endpoint::HostIdentifier;
+use crate::envoy::endpoint::{ClusterLoadAssignment, Endpoint as EnvoyEndpoint};
 use crate::envoy::listener::FilterChain;
+use crate::envoy::route::RouteMatch;
 use crate::envoy::route::route::Action;
 use crate::envoy::route::route_action::HostRewriteSpecifier;
-use crate::envoy::{BoolValue, seconds};
+use crate::envoy::{BoolValue, seconds, string_struct};
 use crate::names::{self, Kri};
 use crate::protocol::Protocol;
 use crate::resource_set::{Chain, ClusterResource, NetworkFilter, Origin, ResourceSet};
+
+/// The tag by which an endpoint gets the transport socket for its address.
+const ADDRESS_TAG: &str = "kuma.io/endpoint-address";
 
 /// An external service.
 #[derive(Clone, Debug)]
@@ -33,6 +42,8 @@ pub struct ExternalDestination {
     pub endpoints: Vec<Endpoint>,
     /// Its TLS settings; `None` for plaintext.
     pub tls: Option<ExternalTls>,
+    /// The values that routes give the header `Host`. Any other becomes the name of the endpoint.
+    pub route_hosts: BTreeSet<String>,
 }
 
 /// What all external services on a zone egress have in common.
@@ -104,18 +115,23 @@ fn parts(service: &ExternalDestination, traits: &EgressTraits<'_>) -> Result<(Cl
         transport_socket: Some(transport_socket(&traits.identity.downstream([], None))),
         ..Default::default()
     };
-    Ok((cluster, Chain { chain, filters: vec![filter(&name, service.protocol, traits.internal)] }))
+    Ok((cluster, Chain { chain, filters: vec![filter(&name, service, traits.internal)] }))
 }
 
-fn filter(name: &str, protocol: Protocol, internal: &InternalAddresses) -> NetworkFilter {
-    if !protocol.is_http() {
+fn filter(name: &str, service: &ExternalDestination, internal: &InternalAddresses) -> NetworkFilter {
+    if !service.protocol.is_http() {
         return NetworkFilter::TcpProxy(Box::new(tcp_proxy(name, name)));
     }
-    let mut route = cluster_route(prefix_match("/"), name);
-    if let Some(Action::Route(action)) = &mut route.action {
+    // A caller that could choose any host would reach the other sites of a shared server.
+    let keeping = (!service.route_hosts.is_empty()).then(|| {
+        let headers = vec![match_any_value(":authority", &service.route_hosts)];
+        cluster_route(RouteMatch { headers, ..prefix_match("/") }, name)
+    });
+    let mut rewriting = cluster_route(prefix_match("/"), name);
+    if let Some(Action::Route(action)) = &mut rewriting.action {
         action.host_rewrite_specifier = Some(HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true }));
     }
-    let routes = route_configuration(name, name, vec![route]);
+    let routes = route_configuration(name, name, keeping.into_iter().chain([rewriting]).collect());
     NetworkFilter::Hcm(Box::new(workload_connection_manager(name, internal, routes)))
 }
 
@@ -127,27 +143,59 @@ pub(crate) fn build_external_cluster(
     system_ca_path: &str,
 ) -> Result<Cluster, ExternalTlsError> {
     let addresses_only = service.endpoints.iter().all(|endpoint| endpoint.address.parse::<IpAddr>().is_ok());
-    let first = service.endpoints.first().map_or("", |endpoint| endpoint.address.as_str());
-    let tls = service.tls.as_ref().map(|tls| tls.context(first, system_ca_path)).transpose()?;
     let discovery = if addresses_only { DiscoveryType::Static } else { DiscoveryType::StrictDns };
-    let family = match (addresses_only, is_ipv6) {
-        (true, _) | (false, true) => DnsLookupFamily::Auto,
-        (false, false) => DnsLookupFamily::V4Only,
-    };
+    let mut endpoints = service.endpoints.clone();
+    let sockets = service.tls.as_ref().map(|tls| assign_sockets(tls, &mut endpoints, system_ca_path)).transpose()?;
+    let mut assignment = load_assignment(name, &endpoints);
+    if let Some(server_name) = service.tls.as_ref().and_then(|tls| tls.server_name.as_ref()) {
+        let unnamed = list_endpoints_mut(&mut assignment).filter(|endpoint| find_host_name(endpoint).is_none());
+        unnamed.for_each(|endpoint| endpoint.hostname.clone_from(server_name));
+    }
     Ok(Cluster {
         connect_timeout: Some(seconds(5)),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery.into())),
-        dns_lookup_family: family.into(),
-        load_assignment: Some(load_assignment(name, &service.endpoints)),
-        transport_socket_matches: tls
-            .map(|context| TransportSocketMatch {
-                name: first.to_owned(),
-                transport_socket: Some(transport_socket(&context)),
-                ..Default::default()
-            })
-            .into_iter()
-            .collect(),
+        dns_lookup_family: choose_lookup_family(addresses_only || is_ipv6).into(),
+        load_assignment: Some(assignment),
+        transport_socket_matches: sockets.unwrap_or_default(),
         name: name.to_owned(),
         ..Default::default()
     })
+}
+
+/// One socket for each name that is sent or verified. The last one matches every endpoint, so that none is called in plaintext.
+fn assign_sockets(
+    tls: &ExternalTls,
+    endpoints: &mut [Endpoint],
+    system_ca_path: &str,
+) -> Result<Vec<TransportSocketMatch>, ExternalTlsError> {
+    let build = |address: &str| {
+        let transport_socket = Some(transport_socket(&tls.context(address, system_ca_path)?));
+        Ok(TransportSocketMatch { name: address.to_owned(), transport_socket, ..Default::default() })
+    };
+    let of_first = build(endpoints.first().map_or("", |endpoint| &endpoint.address))?;
+    let mut sockets = BTreeMap::new();
+    for endpoint in endpoints {
+        let own = build(&endpoint.address)?;
+        if own.transport_socket != of_first.transport_socket {
+            endpoint.tags.insert(ADDRESS_TAG.to_owned(), endpoint.address.clone());
+            let r#match = Some(string_struct([(ADDRESS_TAG, &*endpoint.address)]));
+            sockets.insert(endpoint.address.clone(), TransportSocketMatch { r#match, ..own });
+        }
+    }
+    Ok(sockets.into_values().chain([of_first]).collect())
+}
+
+/// The endpoints of a cluster that has them inline.
+pub(crate) fn list_endpoints_mut(assignment: &mut ClusterLoadAssignment) -> impl Iterator<Item = &mut EnvoyEndpoint> {
+    let all = assignment.endpoints.iter_mut().flat_map(|group| &mut group.lb_endpoints);
+    all.filter_map(|it| match it.host_identifier.as_mut()? {
+        HostIdentifier::Endpoint(endpoint) => Some(endpoint),
+        HostIdentifier::EndpointName(_) => None,
+    })
+}
+
+/// The `Host` of the requests to an endpoint; `None` if it has only an IP address.
+pub(crate) fn find_host_name(endpoint: &EnvoyEndpoint) -> Option<&str> {
+    let Address::SocketAddress(socket) = endpoint.address.as_ref()?.address.as_ref()? else { return None };
+    [&*endpoint.hostname, &*socket.address].into_iter().find(|it| !it.is_empty() && it.parse::<IpAddr>().is_err())
 }

@@ -17,7 +17,7 @@ use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::generators::envoy_builders::{added_header, lua_filter};
 use crate::policies::mesh_http_route::matches::{header, string};
 use crate::policies::mesh_retry::retry_policy::{
-    RESET_BEFORE_REQUEST, RETRIABLE_HEADERS, add_condition, has_condition,
+    RESET_BEFORE_REQUEST, RETRIABLE_HEADERS, add_condition, has_condition, retries_all_failures,
 };
 use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet, add_http_filter};
 
@@ -71,7 +71,7 @@ pub(crate) fn drain_after_unsent(set: &mut ResourceSet) {
 
 /// Extends the conditions of a caller to the marked failures.
 pub(super) fn retry_marked(policy: &mut RetryPolicy) {
-    if has_condition(policy, "gateway-error") || has_condition(policy, "5xx") {
+    if retries_all_failures(policy) {
         return;
     }
     for (condition, mark) in [("connect-failure", UNSENT), ("reset", RESET)] {

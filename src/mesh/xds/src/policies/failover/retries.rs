@@ -13,7 +13,9 @@ use crate::envoy::{UInt32Value, duration};
 use crate::policies::client_routes::forwarding;
 use crate::policies::edit::clusters_of;
 use crate::policies::mesh_circuit_breaker::{default_threshold, effective_limit};
-use crate::policies::mesh_retry::retry_policy::{CONNECT_ATTEMPTS, for_unsent_requests, select_hosts};
+use crate::policies::mesh_retry::retry_policy::{
+    CONNECT_ATTEMPTS, NOTHING_SENT, add_condition, for_unsent_requests, retries_all_failures, select_hosts,
+};
 use crate::resource_set::{Origin, ResourceSet};
 
 /// How often Envoy picks again to find an endpoint that a request has not tried. Then it takes the last pick.
@@ -44,10 +46,18 @@ pub(crate) fn use_other_endpoints(set: &mut ResourceSet) {
             if is_egress {
                 action.retry_policy.get_or_insert_with(for_unsent_requests);
             } else {
+                action.retry_policy.iter_mut().for_each(retry_unsent);
                 action.retry_policy.iter_mut().for_each(retry_marked);
             }
             action.retry_policy.iter_mut().for_each(|policy| omit_previous(policy, has_priorities));
         }
+    }
+}
+
+/// A `retryOn` adds to the retries of requests that no server has received. A policy without conditions retries nothing.
+fn retry_unsent(policy: &mut RetryPolicy) {
+    if !policy.retry_on.is_empty() && !retries_all_failures(policy) {
+        NOTHING_SENT.split(',').for_each(|condition| add_condition(policy, condition));
     }
 }
 

@@ -142,8 +142,8 @@ fn callers_retry_marked_failures_under_the_conditions_for_their_own_connections(
         routes.unwrap().as_array().unwrap().iter().map(of_route).collect::<Vec<_>>()
     };
     assert_eq!(marks(json!(["ConnectFailure", "RefusedStream", "Reset"])), ["unsent", "unsent reset"]);
-    assert_eq!(marks(json!(["Reset", "HttpMethodPost"])), ["reset"]);
-    assert_eq!(marks(json!(["Retriable4xx"])), [""]);
+    assert_eq!(marks(json!(["Reset", "HttpMethodPost"])), ["unsent reset"]);
+    assert_eq!(marks(json!(["Retriable4xx"])), ["unsent"], "conditions add to the retries of unsent requests");
     assert_eq!(marks(json!(["ConnectFailure", "GatewayError"])), [""], "every 503 is retried");
 }
 

@@ -13,7 +13,7 @@ use crate::resource_set::{ClusterResource, ResourceSet};
 const BUFFER_BYTES: u32 = 32 << 10;
 
 /// The method and the messages are those of `grpc/health/v1/health.proto`.
-const CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
+pub(crate) const CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 /// A `HealthCheckResponse` with the status `SERVING`.
 const SERVING: [u8; 2] = [0x08, 0x01];
 

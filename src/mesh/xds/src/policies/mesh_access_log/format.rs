@@ -1,5 +1,7 @@
 //! The format of log lines. Envoy's operators are kept, and Kuma's are replaced by their values.
 
+use std::borrow::Cow;
+
 use model::envoy::format::{literal, substitute};
 
 use crate::policies::ProxyTraits;
@@ -10,6 +12,13 @@ const HTTP: &str = "[%START_TIME%] %KUMA_MESH% \"%REQ(:METHOD)% %PATH(NQ:ORIG_OR
 /// The path before a route has rewritten it. Inbounds rewrite nothing, so there the header would be the caller's own.
 /// `NQ` leaves out the query, which often has a credential.
 const ORIGINAL_PATH: &str = "%PATH(NQ:ORIG_OR_PATH)%";
+
+/// What an inbound knows of its caller, for Kuma's operators.
+const CALLER_OPERATORS: [(&str, &str); 3] = [
+    ("%KUMA_SOURCE_SERVICE%", "%DOWNSTREAM_PEER_URI_SAN%"),
+    ("%KUMA_SOURCE_ADDRESS%", "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS%"),
+    ("%KUMA_SOURCE_ADDRESS_WITHOUT_PORT%", "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"),
+];
 
 /// Name of a workload without a label.
 pub(super) const UNKNOWN: &str = "unknown";
@@ -29,6 +38,7 @@ pub(super) struct Operators {
     values: [(&'static str, String); 8],
     is_http: bool,
     logs_original_path: bool,
+    names_caller: bool,
 }
 
 impl Operators {
@@ -40,6 +50,7 @@ impl Operators {
         is_http: bool,
     ) -> Self {
         let logs_original_path = direction != Direction::Inbound;
+        let names_caller = direction == Direction::Inbound && proxy.has_named_telemetry;
         let direction = match direction {
             Direction::Inbound => "INBOUND",
             Direction::Outbound => "OUTBOUND",
@@ -56,19 +67,20 @@ impl Operators {
             ("%KUMA_ZONE%", own(ProxyVariable::Zone)),
             ("%KUMA_WORKLOAD%", own(ProxyVariable::WorkloadKri)),
         ];
-        Self { values, is_http, logs_original_path }
+        Self { values, is_http, logs_original_path, names_caller }
     }
 
     /// Replaces Kuma's operators in a text. One that Envoy would refuse is logged as it is: an OpenTelemetry logger that
     /// is refused can crash Envoy.
     pub(super) fn replace(&self, text: &str) -> String {
-        substitute(text, |operator| self.find(operator)).unwrap_or_else(|_| literal(text))
+        substitute(&self.name_caller(text), |operator| self.find(operator)).unwrap_or_else(|_| literal(text))
     }
 
     /// The default format.
     pub(super) fn default_line(&self) -> String {
         // These formats are known to be valid, and checking them would take most of the time for a listener.
-        let mut rest = if self.is_http { HTTP } else { TCP };
+        let format = self.name_caller(if self.is_http { HTTP } else { TCP });
+        let mut rest = &*format;
         let mut line = String::new();
         while let Some(at) = rest.find("%KUMA_")
             && let Some((name, value)) = self.values.iter().find(|(name, _)| rest[at..].starts_with(name))
@@ -78,6 +90,11 @@ impl Operators {
         }
         line.push_str(rest);
         if self.logs_original_path { line } else { line.replace(ORIGINAL_PATH, "%PATH(NQ:PATH)%") }
+    }
+
+    fn name_caller<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        let replaced = CALLER_OPERATORS.iter().filter(|_| self.names_caller);
+        replaced.fold(text.into(), |text, (own, of_envoy)| text.replace(own, of_envoy).into())
     }
 
     pub(super) fn value(&self, operator: &str) -> &str {

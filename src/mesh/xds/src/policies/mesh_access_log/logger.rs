@@ -26,7 +26,7 @@ use envoy_types::pb::opentelemetry::proto::common::v1::{
 pub(super) fn clusters(conf: &AccessLogConf, proxy: &ProxyTraits<'_>) -> impl Iterator<Item = ClusterResource> {
     let backends = conf.backends.iter().flatten().filter(|backend| backend.kind == AccessLogBackendType::OpenTelemetry);
     backends.filter_map(|backend| {
-        let collector = Collector::find(proxy, backend.open_telemetry.as_ref()?.backend_ref.as_ref()?)?;
+        let collector = Collector::find(proxy.otel_backends, backend.open_telemetry.as_ref()?.backend_ref.as_ref()?)?;
         Some(collector.cluster(&cluster_name(&collector), Origin::MeshAccessLog, proxy))
     })
 }
@@ -83,11 +83,14 @@ impl Loggers {
     }
 
     fn add_collector(&mut self, conf: &OtelAccessLogBackend, operators: &Operators, proxy: &ProxyTraits<'_>) {
-        let Some(collector) = conf.backend_ref.as_ref().and_then(|reference| Collector::find(proxy, reference)) else {
+        let Some(collector) =
+            conf.backend_ref.as_ref().and_then(|reference| Collector::find(proxy.otel_backends, reference))
+        else {
             return;
         };
         let attribute = |KeyValue { key, value }: &KeyValue| string_pair(key, &operators.replace(value));
         let resource = [
+            ("service.name", if proxy.has_named_telemetry { proxy.workload_or("") } else { "" }),
             ("kuma.mesh", operators.value("%KUMA_MESH%")),
             ("kuma.zone", operators.value("%KUMA_ZONE%")),
             ("kuma.workload", operators.value("%KUMA_WORKLOAD%")),

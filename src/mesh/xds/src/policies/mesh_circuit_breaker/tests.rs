@@ -35,7 +35,7 @@ fn detectors_that_are_not_asked_for_are_switched_off() {
     let api = cluster(&set, &kri_of("api"));
     assert_eq!(
         api["outlierDetection"],
-        json!({"interval": "10s", "consecutive5xx": 12, "enforcingConsecutive5xx": 100,
+        json!({"interval": "10s", "alwaysEjectOneHost": true, "consecutive5xx": 12, "enforcingConsecutive5xx": 100,
             "enforcingConsecutiveGatewayFailure": 0, "enforcingConsecutiveLocalOriginFailure": 0,
             "enforcingSuccessRate": 100, "enforcingLocalOriginSuccessRate": 100, "successRateStdevFactor": 1900,
             "enforcingFailurePercentage": 0, "enforcingFailurePercentageLocalOrigin": 0})

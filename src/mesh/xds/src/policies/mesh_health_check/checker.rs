@@ -21,10 +21,12 @@ const INTERVAL: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(15);
 const UNHEALTHY_THRESHOLD: i32 = 5;
 const HEALTHY_THRESHOLD: i32 = 1;
+/// Envoy would otherwise eject an endpoint at its first unexpected status, whatever the threshold is.
+const ALL_STATUSES: Int64Range = Int64Range { start: 100, end: 600 };
 
-/// The health check for a protocol; `None` when the conf has none.
-pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol) -> Option<HealthCheck> {
-    let checker = checker(conf, protocol)?;
+/// The health check for a protocol; `None` when the conf has none. `host` is the default of that header.
+pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol, host: &str) -> Option<HealthCheck> {
+    let checker = checker(conf, protocol, find_written_host(conf, protocol).unwrap_or(host))?;
     let span = |span: Option<GoDuration>| span.map(|span| duration(span.to_std()));
     // Validation rejects negative numbers.
     let number = |value: i32| u32::try_from(value).unwrap_or_default();
@@ -50,17 +52,26 @@ pub(super) fn health_check(conf: &HealthCheckConf, protocol: Protocol) -> Option
     })
 }
 
+/// The `Host` that a conf gives the checks for a protocol.
+pub(super) fn find_written_host(conf: &HealthCheckConf, protocol: Protocol) -> Option<&str> {
+    if protocol == Protocol::Grpc {
+        return conf.grpc.as_ref()?.authority.as_deref().filter(|name| !name.is_empty());
+    }
+    let headers = conf.http.as_ref()?.request_headers_to_add.as_ref()?;
+    headers.set.iter().chain(&headers.add).flatten().find(|header| header.is_host()).map(|header| &*header.value)
+}
+
 /// The checker for a protocol. If it is disabled, the TCP checker is used.
-fn checker(conf: &HealthCheckConf, protocol: Protocol) -> Option<HealthChecker> {
+fn checker(conf: &HealthCheckConf, protocol: Protocol, host: &str) -> Option<HealthChecker> {
     let enabled = |disabled: Option<bool>| disabled != Some(true);
     let tcp = || conf.tcp.as_ref().filter(|tcp| enabled(tcp.disabled)).map(tcp_checker);
     match protocol {
         Protocol::Http | Protocol::Http2 => match conf.http.as_ref()? {
-            http if enabled(http.disabled) => Some(http_checker(http, protocol)),
+            http if enabled(http.disabled) => Some(http_checker(http, protocol, host)),
             _ => tcp(),
         },
         Protocol::Grpc => match conf.grpc.as_ref()? {
-            grpc if enabled(grpc.disabled) => Some(grpc_checker(grpc)),
+            grpc if enabled(grpc.disabled) => Some(grpc_checker(grpc, host)),
             _ => tcp(),
         },
         Protocol::Tcp | Protocol::Tls | Protocol::Mysql | Protocol::Unknown => tcp(),
@@ -81,33 +92,29 @@ fn tcp_checker(conf: &TcpCheck) -> HealthChecker {
     })
 }
 
-fn grpc_checker(conf: &GrpcCheck) -> HealthChecker {
+fn grpc_checker(conf: &GrpcCheck, host: &str) -> HealthChecker {
     HealthChecker::GrpcHealthCheck(GrpcHealthCheck {
         service_name: conf.service_name.clone().unwrap_or_default(),
-        authority: conf.authority.clone().unwrap_or_default(),
+        authority: host.to_owned(),
         ..Default::default()
     })
 }
 
-fn http_checker(conf: &HttpCheck, protocol: Protocol) -> HealthChecker {
+fn http_checker(conf: &HttpCheck, protocol: Protocol, host: &str) -> HealthChecker {
     let codec = if protocol == Protocol::Http2 { CodecClientType::Http2 } else { CodecClientType::Http1 };
     let exactly = |status: &i32| Int64Range { start: i64::from(*status), end: i64::from(*status) + 1 };
     let mut headers = Vec::new();
-    let mut host = String::new();
     if let Some(additions) = &conf.request_headers_to_add {
-        let is_host = |header: &&HeaderKeyValue| header.is_host();
-        if let Some(given) = additions.set.iter().chain(&additions.add).flatten().find(is_host) {
-            host.clone_from(&given.value);
-        }
         let added = additions.add.iter().flatten().filter(|header| !header.is_host());
         headers.extend(added.flat_map(|h| headers_of(h, HeaderAppendAction::AppendIfExistsOrAdd)));
         let set = additions.set.iter().flatten().filter(|header| !header.is_host());
         headers.extend(set.flat_map(|h| headers_of(h, HeaderAppendAction::OverwriteIfExistsOrAdd)));
     }
     HealthChecker::HttpHealthCheck(HttpHealthCheck {
-        host,
+        host: host.to_owned(),
         path: conf.path.clone().unwrap_or_else(|| "/".to_owned()),
         expected_statuses: conf.expected_statuses.iter().flatten().map(exactly).collect(),
+        retriable_statuses: vec![ALL_STATUSES],
         codec_client_type: codec.into(),
         request_headers_to_add: headers,
         ..Default::default()

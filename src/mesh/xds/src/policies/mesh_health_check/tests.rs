@@ -27,7 +27,8 @@ fn each_protocol_has_its_checker() {
         check.as_object_mut().expect("object").extend(checker.as_object().expect("object").clone());
         json!([check])
     };
-    let http = json!({"httpHealthCheck": {"path": "/health", "expectedStatuses": [{"start": "200", "end": "201"}]}});
+    let http = json!({"httpHealthCheck": {"host": "api", "path": "/health",
+        "expectedStatuses": [{"start": "200", "end": "201"}], "retriableStatuses": [{"start": "100", "end": "600"}]}});
     assert_eq!(api, with(http));
     assert_eq!(store, with(json!({"tcpHealthCheck": {"send": {"text": "6869"}, "receive": [{"text": "6f6b"}]}})));
 }

@@ -3,8 +3,8 @@
 use std::mem::take;
 
 use model::kinds::mesh_http_route::{
-    Filter, FilterType, HeaderKeyValue, HeaderModifier, HttpBackendRef, PathRewrite, PathRewriteType, RequestMirror,
-    RequestRedirect, UrlRewrite,
+    Filter, FilterType, HeaderKeyValue, HeaderModifier, HttpBackendRef, HttpRouteRuleConf, PathRewrite,
+    PathRewriteType, RequestMirror, RequestRedirect, UrlRewrite,
 };
 
 use super::matches::Twin;
@@ -148,6 +148,14 @@ fn route_action(route: &mut Route) -> Option<&mut RouteAction> {
 /// The host that a modifier sets. Envoy does not treat it as a header: it decides where the request goes.
 fn host_of(modifier: &HeaderModifier) -> Option<&str> {
     modifier.set.iter().flatten().find(|header| header.is_host()).map(|header| header.value.as_str())
+}
+
+/// The values that a rule may give the header `Host`.
+pub(crate) fn list_written_hosts(rule: &HttpRouteRuleConf) -> impl Iterator<Item = &str> {
+    let filters = || rule.filters.iter().flatten();
+    let of_backends = rule.backend_refs.iter().flatten().flat_map(|backend| &backend.request_header_modifier);
+    let modifiers = filters().flat_map(|filter| &filter.request_header_modifier).chain(of_backends);
+    modifiers.filter_map(host_of).chain(filters().filter_map(|filter| filter.url_rewrite.as_ref()?.hostname.as_deref()))
 }
 
 fn added(modifier: &HeaderModifier) -> impl Iterator<Item = HeaderValueOption> {

@@ -38,6 +38,19 @@ pub(super) fn chain(matcher: &Matcher, internal: &InternalAddresses) -> Chain {
     Chain { chain, filters: vec![filter] }
 }
 
+/// A match for TCP also passes TLS, which its first chain does not match. `None` if a match for TLS has the same destination.
+pub(super) fn build_chain_for_tls(matcher: &Matcher, all: &[Matcher], internal: &InternalAddresses) -> Option<Chain> {
+    let for_tls = FilterChainMatch { transport_protocol: "tls".to_owned(), ..condition(matcher) };
+    let mut of_tls =
+        all.iter().filter(|other| other.protocol == PassthroughProtocol::Tls && other.port == matcher.port);
+    (matcher.protocol == PassthroughProtocol::Tcp && of_tls.all(|other| condition(other) != for_tls)).then(|| {
+        let mut second = chain(matcher, internal);
+        second.chain.name += "_tls";
+        second.chain.filter_chain_match = Some(for_tls);
+        second
+    })
+}
+
 /// The clusters that the filter chain uses. Envoy resolves a domain itself: otherwise a client could reach any address by
 /// sending an allowed name. It cannot resolve a wildcard.
 pub(super) fn clusters(matcher: &Matcher, proxy_address: &str) -> Vec<ClusterResource> {

@@ -70,11 +70,25 @@ fn a_server_that_speaks_first_is_not_waited_for() {
         {"type": "IP", "value": "10.9.0.1", "protocol": "tcp"}]}));
     let listener = listener(&set, PASSTHROUGH);
     let names: Vec<_> = listener["filterChains"].as_array().expect("chains").iter().map(|c| &c["name"]).collect();
-    assert_eq!(names, ["meshpassthrough_tcp_10.9.0.1_3306", "meshpassthrough_tcp_10.9.0.1_*"]);
+    assert_eq!(
+        names,
+        ["meshpassthrough_tcp_10.9.0.1_3306", "meshpassthrough_tcp_10.9.0.1_*", "meshpassthrough_tcp_10.9.0.1_*_tls"]
+    );
     let disabled = json!({"destinationPortRange": {"start": 3306, "end": 3307}});
     assert_eq!(listener["listenerFilters"][0].get("filterDisabled"), None);
     assert_eq!(listener["listenerFilters"][1]["filterDisabled"], disabled);
     assert_eq!(listener["listenerFilters"][2]["filterDisabled"], disabled);
+}
+
+#[test]
+fn a_match_for_tcp_passes_tls_through_one_chain() {
+    let item = |protocol| json!({"type": "IP", "value": "10.9.0.1", "port": 443, "protocol": protocol});
+    for items in [json!([item("tcp")]), json!([item("tcp"), item("tls")])] {
+        let all = chains(&edited(json!({ "appendMatch": items })));
+        let mut transports = Vec::from_iter(all.iter().map(|it| it["filterChainMatch"]["transportProtocol"].as_str()));
+        transports.sort();
+        assert_eq!(transports, [Some("raw_buffer"), Some("tls")], "{items}");
+    }
 }
 
 #[test]

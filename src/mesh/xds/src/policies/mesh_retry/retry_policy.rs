@@ -23,7 +23,7 @@ use envoy_types::pb::envoy::extensions::retry::priority::previous_priorities::v3
 const HTTP_RETRY_ON: &str = "gateway-error,connect-failure,refused-stream";
 /// Conditions under which the workload has received nothing of the request. It is then safe to send any request
 /// again.
-const NOTHING_SENT: &str = "connect-failure,refused-stream";
+pub(crate) const NOTHING_SENT: &str = "connect-failure,refused-stream";
 /// Methods whose requests may be repeated although the server has received them (RFC 9110, section 9.2.2).
 const IDEMPOTENT_METHODS: &str = "GET|HEAD|OPTIONS|PUT|DELETE";
 /// Without `retryOn`, responses are retried too. That is only for methods that change nothing.
@@ -94,6 +94,11 @@ pub(super) fn http_unsafe_methods(conf: &HttpRetry) -> Option<(HeaderMatcher, Re
 
 pub(crate) fn has_condition(policy: &RetryPolicy, condition: &str) -> bool {
     policy.retry_on.split(',').any(|own| own == condition)
+}
+
+/// Whether it retries every 503, and so each failure of a proxy.
+pub(crate) fn retries_all_failures(policy: &RetryPolicy) -> bool {
+    has_condition(policy, "5xx") || has_condition(policy, "gateway-error")
 }
 
 pub(crate) fn add_condition(policy: &mut RetryPolicy, condition: &str) {

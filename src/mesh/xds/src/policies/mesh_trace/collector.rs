@@ -4,14 +4,15 @@ use model::kinds::mesh_trace::{
     CollectorUrl, CollectorUrlError, Datadog, OtelTraceBackend, TraceBackend, TraceBackendType, Zipkin,
 };
 
+use crate::envoy::cluster::Cluster;
 use crate::envoy::core::GrpcService;
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::tls::UpstreamTlsContext;
 use crate::envoy::{Any, BoolValue, pack};
-use crate::generators::envoy_builders::host_cluster;
+use crate::generators::envoy_builders::{host_cluster, static_cluster};
 use crate::generators::tls::transport_socket;
 use crate::policies::ProxyTraits;
-use crate::policies::otel::{Collector, clean_name};
+use crate::policies::otel::{CONNECT_TIMEOUT_S, Collector, clean_name};
 use crate::resource_set::{ClusterResource, Origin};
 use envoy_types::pb::envoy::config::trace::v3::{
     DatadogConfig, OpenTelemetryConfig, ZipkinConfig, tracing::Http, tracing::http::ConfigType, zipkin_config,
@@ -43,6 +44,13 @@ fn parse_url(backend: &'static str, url: &str) -> Result<CollectorUrl, InvalidCo
     CollectorUrl::parse(url).map_err(|reason| InvalidCollectorUrl { backend, reason, url: url.to_owned() })
 }
 
+fn build_cluster(name: &str, url: &CollectorUrl, proxy: &ProxyTraits<'_>) -> Cluster {
+    match proxy.find_receiver(&url.host, url.port) {
+        Some(receiver) => static_cluster(name, CONNECT_TIMEOUT_S, proxy.locate_receiver(receiver)),
+        None => host_cluster(name, &url.host, url.port, proxy.address),
+    }
+}
+
 /// Where Zipkin takes spans, for URLs without a path. Envoy refuses a tracer without one.
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
@@ -66,7 +74,7 @@ impl Tracer {
     fn zipkin(conf: &Zipkin, proxy: &ProxyTraits<'_>) -> Result<Self, InvalidCollectorUrl> {
         let url = parse_url("Zipkin", &conf.url)?;
         let name = format!("system_meshtrace_zipkin_{}", clean_name(&conf.url));
-        let mut cluster = host_cluster(&name, &url.host, url.port, proxy.address);
+        let mut cluster = build_cluster(&name, &url, proxy);
         if url.is_tls {
             let context = UpstreamTlsContext { sni: url.host.clone(), ..Default::default() };
             cluster.transport_socket = Some(transport_socket(&context));
@@ -91,13 +99,13 @@ impl Tracer {
     fn datadog(conf: &Datadog, proxy: &ProxyTraits<'_>) -> Result<Self, InvalidCollectorUrl> {
         let url = parse_url("Datadog", &conf.url)?;
         let name = format!("system_meshtrace_datadog_{}", clean_name(&conf.url));
-        let cluster = host_cluster(&name, &url.host, url.port, proxy.address);
+        let cluster = build_cluster(&name, &url, proxy);
         let cluster = ClusterResource::new(Origin::MeshTrace, cluster);
         Ok(Self { kind: Kind::Datadog { is_split: conf.split_service.unwrap_or_default() }, cluster })
     }
 
     fn otel(conf: &OtelTraceBackend, proxy: &ProxyTraits<'_>) -> Option<Self> {
-        let collector = Collector::find(proxy, conf.backend_ref.as_ref()?)?;
+        let collector = Collector::find(proxy.otel_backends, conf.backend_ref.as_ref()?)?;
         let name = format!("system_meshtrace_otel_{}", clean_name(&collector.name));
         Some(Self { kind: Kind::OpenTelemetry, cluster: collector.cluster(&name, Origin::MeshTrace, proxy) })
     }

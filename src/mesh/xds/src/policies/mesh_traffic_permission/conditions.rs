@@ -1,10 +1,5 @@
 //! Converts the method, path and token of a permission into Envoy's matching API.
 
-use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::DynamicMetadataInput;
-use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::dynamic_metadata_input::{
-    PathSegment, path_segment::Segment,
-};
-use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::Metadata;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use model::kinds::matches::Match;
 use model::kinds::mesh_traffic_permission::{
@@ -12,14 +7,11 @@ use model::kinds::mesh_traffic_permission::{
     build_method_regex,
 };
 
-use crate::envoy::matcher::value_matcher::MatchPattern;
-use crate::envoy::matcher::{
-    HttpRequestHeaderMatchInput, ListMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher, string_matcher,
-};
+use crate::envoy::matcher::HttpRequestHeaderMatchInput;
 use crate::generators::envoy_builders::predicate::{
-    all_of, any_of, custom, everyone, extension, from_match, not, regex_pattern, single,
+    all_of, any_of, everyone, extension, from_match, not, regex_pattern, single,
 };
-use crate::policies::mesh_request_authentication::{CLAIMS, METADATA_NAMESPACE};
+use crate::policies::mesh_request_authentication::claims::has_claim;
 
 /// Matches the callers and their requests; `None` if no call can match.
 pub(super) fn build_predicate(
@@ -60,19 +52,4 @@ fn has_path(path: &PathCondition, effect: PermissionEffect) -> Option<Predicate>
 
 fn has_header(name: &str, regex: &str) -> Predicate {
     single(extension("header", &HttpRequestHeaderMatchInput { header_name: name.to_owned() }), regex_pattern(regex))
-}
-
-/// Matches this string, a list with it, or the boolean that it spells.
-fn has_claim(path: &[&str], value: &str) -> Predicate {
-    let matcher = |pattern| ValueMatcher { match_pattern: Some(pattern) };
-    let exact = Some(string_matcher::MatchPattern::Exact(value.to_owned()));
-    let text = matcher(MatchPattern::StringMatch(StringMatcher { match_pattern: exact, ignore_case: false }));
-    let list = ListMatcher { match_pattern: Some(list_matcher::MatchPattern::OneOf(Box::new(text.clone()))) };
-    let mut value_matchers = vec![text, matcher(MatchPattern::ListMatch(Box::new(list)))];
-    value_matchers.extend(value.parse().ok().map(MatchPattern::BoolMatch).map(matcher));
-    let value = Some(matcher(MatchPattern::OrMatch(OrMatcher { value_matchers })));
-
-    let path = [CLAIMS].iter().chain(path).map(|key| PathSegment { segment: Some(Segment::Key((*key).to_owned())) });
-    let input = DynamicMetadataInput { filter: METADATA_NAMESPACE.to_owned(), path: path.collect() };
-    custom(extension("claim", &input), extension("value", &Metadata { value, invert: false }))
 }

@@ -140,7 +140,8 @@ fn gather(conf: &Conf, signal: Signal, proxy: &ProxyTraits<'_>, uses: &mut Uses)
     let Ok(exports) = Exports::deserialize(conf.value()) else { return };
     let backends = exports.backends.into_iter().flatten().filter(|backend| backend.kind == "OpenTelemetry");
     for export in backends.filter_map(|backend| backend.open_telemetry) {
-        let Some(collector) = export.backend_ref.and_then(|reference| Collector::find(proxy, &reference)) else {
+        let Some(collector) = export.backend_ref.and_then(|reference| Collector::find(proxy.otel_backends, &reference))
+        else {
             continue;
         };
         let (_, signals) = uses.entry(collector.name.clone()).or_insert_with(|| (collector, BTreeMap::new()));
@@ -167,12 +168,13 @@ fn planned(
         }
         Some(SignalPlan { enabled: true, refresh_interval, ..plan })
     };
+    let in_mesh = proxy.find_receiver(&collector.address, collector.port);
     Planned {
         name: collector.name.clone(),
         socket_path: proxy.socket(&format!("{SOCKET_PREFIX}{}", collector.name)),
         endpoint: format!("{}:{}", collector.address, collector.port),
         use_http: collector.is_http,
-        use_https: collector.is_http && collector.port == HTTPS_PORT,
+        use_https: collector.port == HTTPS_PORT && !in_mesh.is_some_and(|it| it.is_http),
         path: collector.path.clone(),
         traces: plan(Signal::Traces),
         logs: plan(Signal::Logs),

@@ -36,6 +36,7 @@ impl ProxyContext<'_> {
                 self.announcement(),
                 self.redirected_ranges(),
                 self.shutdown_delay(),
+                &self.receivers,
             ),
         )
     }
@@ -62,6 +63,10 @@ impl ProxyContext<'_> {
         }
         if let Some(delay) = self.shutdown_delay() {
             dynamic_config::add(&mut set, place, "shutdown-delay", delay.as_millis().to_string());
+        }
+        if !self.receivers.is_empty() {
+            let sockets = self.receivers.iter().map(|it| (it.address.to_string(), it.name_socket()));
+            dynamic_config::add(&mut set, place, "receivers", serde_json::Value::from_iter(sockets).to_string());
         }
         DocumentsPart { encoded: self.finish(Part::Documents, &traits, set), _records: records }
     }

@@ -14,7 +14,7 @@ use crate::generators::authorization::{build_failing_filter, build_filters, list
 use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::gateway::{GatewayFilters, HostRule, ROUTED_ADDRESS_HEADER};
 use crate::protocol::Protocol;
-use crate::proxy_builder::authorizers::add_authorizer_cluster;
+use crate::proxy_builder::own_calls::add_authorizer_cluster;
 use crate::proxy_config::digest::{InputsHash, digest};
 use crate::resource_set::ListenerResource;
 use crate::view::MeshView;

@@ -6,6 +6,7 @@ use super::*;
 use crate::inspect::to_json;
 use crate::split::ClosureCause::{self, Listener, Narrowed, PartialDenial, Protocol, Removed, Revoked, Tls};
 use crate::split::find_closures;
+use crate::view::ViewSettings;
 
 const HTTP_INBOUND: &str = "self_inbound_dp_main";
 
@@ -149,6 +150,22 @@ fn other_changes_name_their_cause() {
 }
 
 #[test]
+fn a_renamed_port_of_a_service_closes_connections_only_if_it_changes_otherwise() {
+    for (number, protocol, expected) in [(80, "http", &[][..]), (80, "tcp", &[Removed]), (81, "http", &[Removed])] {
+        let mut service = service("new", "db", "241.0.0.9");
+        let mut world = world_with(std::slice::from_ref(&service));
+        service["spec"]["ports"] =
+            json!([{"port": number, "name": "other", "targetPort": 8080, "appProtocol": protocol}]);
+        let before = world.split_config("web");
+        world.put(&service);
+        let closures = find_closures([[&*before, &*world.split_config("web")]]).remove(0);
+        let (of_ingress, own): (Vec<_>, Vec<_>) = closures.into_iter().partition(|it| it.listener.contains("ingress"));
+        assert_eq!(Vec::from_iter(own.iter().map(|it| it.cause)), expected, "{service}");
+        assert_eq!(of_ingress.len(), 1, "the server name changes");
+    }
+}
+
+#[test]
 fn a_datadog_tracer_is_freed_only_after_a_drain() {
     let backends = json!([{"type": "Datadog", "datadog": {"url": "http://agent:8126"}}]);
     let trace = json!({"type": "MeshTrace", "name": "p", "spec": {"default": {"backends": backends}}});
@@ -184,6 +201,15 @@ fn the_parts_of_an_inbound() {
         resources.as_object_mut().unwrap().retain(|name, _| name.starts_with(HTTP_INBOUND) || name == "system_grants");
     }
     expect_test::expect_file!["golden/split_inbound.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
+}
+
+#[test]
+fn only_a_zone_with_others_runs_a_script_for_each_response() {
+    for is_standalone in [true, false] {
+        let mut world = World::with_settings(&mesh(), ViewSettings { is_standalone, ..ViewSettings::default() });
+        let config = Value::Object(to_json(&world.split_config("web")).unwrap());
+        assert_eq!(config.to_string().contains("drain_after_unsent"), !is_standalone);
+    }
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn check_secrets(view: &MeshView, gateway: &GatewayEntry, found: &mut Vec<Fault>
 /// Only Secrets with a certificate are suggested, because the readers of faults may not list Secrets.
 fn suggest_secret(view: &MeshView, name: &str) -> String {
     let has_certificate = |name: &&str| {
-        view.usable_secret(name).is_some_and(|it| String::from_utf8_lossy(it.bytes()).contains("BEGIN CERTIFICATE"))
+        view.usable_secret(name).is_some_and(|it| text_files::decode_lossy(it.bytes()).contains("BEGIN CERTIFICATE"))
     };
     let known = view.list_kind(SECRET).map(|it| &*it.key.name).filter(|it| *it != name).filter(has_certificate);
     input::did_you_mean(input::nearest(name, known))

@@ -23,7 +23,7 @@ use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::warnings::{
     KnownTrustDomains, KnownWorkloads, explain_permission_at_gateway, explain_unattached, find_tcp_port,
-    find_unknown_issuer, find_unused_http_setting, label_hint, typo_hint,
+    find_unknown_issuer, find_unused_fields, label_hint, typo_hint,
 };
 
 use crate::view::identities::has_provider;
@@ -82,12 +82,11 @@ pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<
             let tcp_port = find_tcp_port(policy, |kind| list_resources(view, kind, || view.list_touched(&selected)));
             let dataplanes = || list_resources(view, DATAPLANE, || view.list_touched(&selected));
             // A policy of another control plane may reach HTTP ports in other zones.
-            let is_checked = policy.resource.is_local()
-                || policy.spec.target_ref.kind != RefKind::Mesh
-                || policy.spec.rules.is_empty();
-            let tcp_port = tcp_port
-                .or_else(|| find_unused_http_setting(policy, all.destinations(), dataplanes).filter(|_| is_checked));
-            found.extend(tcp_port.map(|message| Fault::new(key, NotHttp, message)));
+            let has_all_ports = policy.resource.is_local() || policy.spec.rules.is_empty();
+            match tcp_port {
+                Some(message) => found.push(Fault::new(key, NotHttp, message)),
+                None => found.extend(find_unused_fields(policy, (all.destinations(), has_all_ports), dataplanes)),
+            }
         }
         check_issuers(view, policy, found);
         check_targets(view, policy, found);

@@ -92,7 +92,8 @@ impl MeshView {
 fn failed_identity(identity: &Resource) -> Option<Fault> {
     // `Ready` only sums up the others. It is also false for an identity that is meant to give no certificates.
     let conditions = &identity.status::<MeshIdentityStatus>()?.conditions;
-    let failed = conditions.iter().find(|it| it.status == ConditionStatus::False && it.kind != "Ready")?;
+    let mut own = conditions.iter().filter(|it| MeshIdentityStatus::is_own(it));
+    let failed = own.find(|it| it.status == ConditionStatus::False && it.kind != "Ready")?;
     Some(Fault::new(&identity.key, IdentityNotReady, format!("it issues no certificates: {}", failed.message)))
 }
 

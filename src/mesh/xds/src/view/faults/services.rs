@@ -8,19 +8,21 @@ use model::FaultReason::{
     OfflineEndpoints, ZoneUnreachable,
 };
 use model::kinds::conditions::ConditionStatus;
+use model::kinds::dataplane::Dataplane;
 use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
 use model::kinds::mesh_identity::{MeshIdentity, Provider};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
-use model::kinds::mesh_service::{EndpointState, MeshService, MeshServiceStatus, is_generated};
+use model::kinds::mesh_service::{EndpointState, MeshService, MeshServiceStatus, ProtocolChange, is_generated};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::labels::GATEWAY;
 use model::spiffe::SpiffeId;
 use model::{Fault, Resource, sni};
 
+use crate::protocol::Protocol;
 use crate::view::endpoints::{ServiceInstances, find_listed_instance, secrets_of};
 use crate::view::vips::is_headless;
-use crate::view::{Destination, Details, MeshView};
+use crate::view::{DataplaneEntry, Destination, Details, MeshView};
 
 pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut Vec<Fault>) {
     let mut zones = BTreeSet::new();
@@ -29,6 +31,7 @@ pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
         found.extend(instance_with_other_ports(view, service));
+        found.extend(instance_without_http(view, service));
         found.extend(pod_without_inbound(view, service));
         found.extend(offline_endpoints(view, service));
         let mut report = |reason, message: &str| found.push(Fault::new(&service.key, reason, message));
@@ -94,6 +97,23 @@ fn instance_with_other_ports(view: &MeshView, service: &Destination) -> Option<F
         instance.name()
     );
     Some(Fault::new(&service.key, NoMatch, message))
+}
+
+/// Such an inbound gets HTTP from its service, whatever its application speaks.
+fn instance_without_http(view: &MeshView, service: &Destination) -> Option<Fault> {
+    let Details::Service { selector, .. } = &service.details else { return None };
+    view.resources.get(&service.key).filter(|it| is_generated(it) && ProtocolChange::list(it).is_none())?;
+    service.ports.iter().find(|port| port.protocol == Protocol::Http)?;
+    let is_overridden = |instance: &&Arc<DataplaneEntry>| {
+        instance.resource.spec::<Dataplane>().is_some_and(|declared| declared.inbounds() != instance.spec.inbounds())
+    };
+    let instance = view.selected_dataplanes(selector).into_iter().find(is_overridden)?;
+    let message = format!(
+        "the instance {:?} declares the protocol tcp for a port that is HTTP in its service, so its proxy uses HTTP; give all \
+         instances of a workload the same protocol (--protocol of kuma-dp join)",
+        instance.name()
+    );
+    Some(Fault::new(&service.key, InvalidResource, message))
 }
 
 /// Reports a Pod that Kubernetes would call, and the mesh cannot. Headless services also list Pods that are still starting.

@@ -1,4 +1,4 @@
-//! What the [`Transition`] of a mesh means for each proxy.
+//! Derives from the [`Transition`] of a mesh which handshakes each proxy accepts.
 
 use std::sync::Arc;
 

@@ -47,8 +47,14 @@ fn find_service_name(service: &Destination) -> Option<&String> {
 pub(crate) fn list_cluster_names(service: &Destination) -> Vec<String> {
     let Some(name) = find_service_name(service) else { return Vec::new() };
     let pod = service.labels.get(STATEFUL_SET_POD_NAME).filter(|_| is_headless(service));
-    let hosts = [name.clone()].into_iter().chain(pod.map(|pod| format!("{pod}.{name}")));
+    let of_service = (!service.is_hidden_from_dns).then(|| name.clone());
+    let hosts = of_service.into_iter().chain(pod.map(|pod| format!("{pod}.{name}")));
     hosts.flat_map(|host| DOMAINS.map(|domain| format!("{host}.{}.{domain}", service.kri.namespace))).collect()
+}
+
+/// The name `service.namespace`, which only Pods resolve.
+pub(super) fn name_without_domain(service: &Destination) -> Option<String> {
+    find_service_name(service).map(|name| format!("{name}.{}", service.kri.namespace))
 }
 
 /// The smallest ranges around cluster IPs. They lie within the cluster's range for Services, which not every version of Kubernetes

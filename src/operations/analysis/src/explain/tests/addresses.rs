@@ -50,7 +50,7 @@ fn the_passthrough_decides_by_name_address_port_and_protocol() {
         (names, "http://c.example", "Denied", "answers 503"),
         (ranges, "tcp://192.0.2.7:5432", "Allowed", "192.0.2.0/24"),
         (ranges, "tcp://192.0.3.7:5432", "Denied", "no MeshPassthrough"),
-        (ranges, "tls://192.0.2.7:5432", "Denied", "no MeshPassthrough"),
+        (ranges, "tls://192.0.2.7:5432", "Allowed", "192.0.2.0/24"),
         (ranges, "tls://192.0.2.9:3306", "Allowed", ""),
         (ranges, "https://db.example", "Denied", "no MeshPassthrough"),
         (ranges, "tcp://db.example:5432", "Unknown", "ask with the IP address"),

@@ -17,9 +17,15 @@ fn a_change_is_cited_only_if_it_reached_the_proxies() {
         let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": caller}}, "to": [to]});
         resource(&json!({"type": "MeshTimeout", "name": "t", "spec": spec}))
     };
+    let deny_port = |port: &str| {
+        let target = json!({"kind": "Dataplane", "labels": {"app": "orders"}, "sectionName": port});
+        resource(&with(permission("orders", "deny", ""), "spec.targetRef", target))
+    };
     for (cause, versions, is_cited) in [
         (Denied, vec![deny_at("orders")], true),
         (Denied, vec![deny_at("polls")], false),
+        (Denied, vec![deny_port("80")], true),
+        (Denied, vec![deny_port("81")], false),
         (Denied, vec![deny_at("web")], false),
         (Denied, vec![deny_at("orders"), deny_at("polls")], true),
         (Timeout, vec![timeout("web", "orders")], true),
@@ -33,11 +39,9 @@ fn a_change_is_cited_only_if_it_reached_the_proxies() {
         let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems(&[])[0], &changes));
         assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_cited, "{changes:?}");
         let command = &problem.details.last().unwrap().text;
-        assert_eq!(
-            command.starts_with("kumactl rollback meshtrafficpermission "),
-            is_cited && cause == Denied,
-            "{command}"
-        );
+        assert!(command.starts_with("kumactl top service "), "no rollback was tried: {command}");
+        let suspected = ask(&flows, |facts| facts.list_suspected_writes(&facts.find_problems(&[])[0], &changes));
+        assert_eq!(!suspected.is_empty(), is_cited && cause == Denied);
     }
 }
 

@@ -60,14 +60,19 @@ pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
     let faults = report.faults.iter().map(|it| row![it.first.reason.name(), it.total, it.first.message]);
     let faults = section(format, &[("REASON", Always), ("COUNT", Always), ("EXAMPLE", Below)], faults);
     format!(
-        "Proxies: {}, without an identity: {}\n{credentials}{domains}{faults}",
-        report.proxies, report.without_identity
+        "{}Proxies: {}, without an identity: {}\n{credentials}{domains}{faults}",
+        wrap(&clean(&format!("{} {}", report.verdict.title, report.verdict.detail))).trim_start(),
+        report.proxies,
+        report.without_identity
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use api_types::{CredentialGroup, CredentialState, IdentityFault, ReplicaRole, ReplicaSummary, TrustDomainSummary};
+    use api_types::{
+        CredentialGroup, CredentialState, IdentityFault, ReplicaRole, ReplicaSummary, TrustDomainSummary, Verdict,
+        VerdictTone,
+    };
     use model::FaultReason;
 
     use super::*;
@@ -107,6 +112,7 @@ mod tests {
         };
         let zones = [ZONE.to_owned(), "west".to_owned()].into();
         let report = IdentityReport {
+            verdict: Verdict::new(VerdictTone::Bad, "Failing", "Some identities do not work.", "The causes are below."),
             proxies: 2100,
             without_identity: 1,
             former_selectors: Vec::new(),

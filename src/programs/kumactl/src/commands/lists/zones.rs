@@ -1,7 +1,7 @@
 //! The table of zones. Only our global control plane reports their state; elsewhere it is derived from their insights.
 
 use anyhow::{Result, ensure};
-use api_types::{ZoneRefusal, ZoneSummaries, ZoneSummary, ZoneVitals};
+use api_types::{Verdict, VerdictTone, ZoneRefusal, ZoneSummaries, ZoneSummary, ZoneVitals};
 use jiff::Timestamp;
 use model::kinds::zone::Zone;
 use model::kinds::zone_insight::{KdsServiceStats, ZoneInsight};
@@ -12,7 +12,7 @@ use crate::cli::Format;
 use crate::client::{ApiError, Client, DecodeError, Json, ServerSettings, is_unknown_path, query_string};
 use crate::output::faults::format_resource;
 use crate::output::table::{self, Fit};
-use crate::output::{ago, optional};
+use crate::output::{ago, clean, optional};
 use crate::pages::{self, List};
 use crate::resources::ResourceHeader;
 
@@ -119,7 +119,8 @@ fn cells(zone: &ZoneSummary, now: Timestamp) -> Vec<String> {
         (false, true) => "Unknown",
         (false, false) => "Offline",
     };
-    let status = if zone.enabled { connection.to_owned() } else { format!("{connection}, disabled") };
+    let states = [Some(connection), (!zone.enabled).then_some("disabled"), zone.drained.then_some("drained")];
+    let status = Vec::from_iter(states.into_iter().flatten()).join(", ");
     let since = zone.since.as_ref().and_then(|since| since.parse().ok());
     let vitals = |cell: fn(&ZoneVitals) -> String| optional(zone.vitals.as_ref().map(cell));
     row![
@@ -159,6 +160,8 @@ fn summarize(Overview { header, zone, insight }: &Overview) -> ZoneSummary {
     let last = insight.as_ref().and_then(ZoneInsight::last_subscription);
     ZoneSummary {
         name: header.name.clone(),
+        verdict: Verdict::default(),
+        drained: false,
         enabled: zone.is_enabled(),
         online: insight.as_ref().is_some_and(ZoneInsight::is_online),
         unconfirmed: false,
@@ -167,9 +170,10 @@ fn summarize(Overview { header, zone, insight }: &Overview) -> ZoneSummary {
     }
 }
 
-/// What was refused, and which replicas did not answer; one line each, after an empty one.
+/// A verdict that needs attention, what was refused, and which replicas did not answer; one line each, after an empty one.
 fn notes(zones: &ZoneSummaries) -> String {
-    let mut lines = Vec::new();
+    let Verdict { tone, title, detail, .. } = &zones.verdict;
+    let mut lines = Vec::from_iter((*tone <= VerdictTone::Warn).then(|| clean(&format!("{title} {detail}"))));
     for (name, vitals) in zones.items.iter().filter_map(|zone| Some((&zone.name, zone.vitals.as_ref()?))) {
         lines.extend(vitals.refused_by_zone.iter().map(|it| format!("zone {name} rejected {}", describe(it))));
         let by_global = vitals.refused_by_global.iter();
@@ -206,6 +210,8 @@ pub(crate) mod tests {
         };
         let zone = |name: &str, vitals: Option<ZoneVitals>, age| ZoneSummary {
             name: name.to_owned(),
+            verdict: Verdict::default(),
+            drained: false,
             enabled: vitals.is_some(),
             online: vitals.is_some(),
             unconfirmed: false,
@@ -213,6 +219,7 @@ pub(crate) mod tests {
             vitals,
         };
         ZoneSummaries {
+            verdict: Verdict::default(),
             total: 2,
             items: vec![zone(ZONE, Some(vitals), 30), zone("west", None, 172_800)],
             unknown: Vec::new(),

@@ -15,8 +15,7 @@ pub(crate) fn print_for_files(
     variables: &BTreeMap<String, String>,
     mut rollout: MeshRollout,
 ) -> Result<()> {
-    let documents =
-        Vec::from_iter(manifests::locate_documents(files, variables).into_iter().filter_map(|it| it.document.ok()));
+    let documents = manifests::list_documents(files, variables)?;
     if documents.iter().any(|document| document["kind"] == "HTTPRoute") {
         return print_labelled(documents, &rollout);
     }

@@ -1,7 +1,6 @@
 //! `kumactl apply`.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -84,7 +83,7 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
 pub(super) fn parse(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
     let mut resources = to_apply(manifests::parse_all(files, variables)?)?;
     // A mesh must exist before its resources, whatever their files are called.
-    if files.iter().any(|file| file.path.is_some()) {
+    if files.len() > 1 {
         resources.sort_by_key(|resource| resource.key.kind != model::registry::MESH);
     }
     Ok(resources)
@@ -92,9 +91,9 @@ pub(super) fn parse(files: &[SourceFile], variables: &BTreeMap<String, String>) 
 
 /// The resources to write. The REST API has no namespaces, so a policy must not depend on its namespace.
 fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
-    let mut resources = Vec::new();
-    let mut positions = BTreeMap::new();
-    for Manifest { resource, namespace, mut warnings } in manifests {
+    let mut resources = Vec::<Resource>::new();
+    let mut firsts = BTreeMap::new();
+    for Manifest { resource, place, namespace, mut warnings } in manifests {
         check_labels(&resource)?;
         let is_system = resource.label(labels::POLICY_ROLE) == Some("system");
         if let Some(namespace) = namespace.filter(|namespace| namespace != manifests::SYSTEM_NAMESPACE && !is_system) {
@@ -107,18 +106,17 @@ fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
             }
             warnings.push(format!("metadata.namespace {namespace:?} has no effect outside Kubernetes"));
         }
-        if positions.contains_key(&resource.key) {
-            warnings.push("it is defined more than once; the last definition is kept".to_owned());
-        }
         for warning in warnings {
             eprintln!("Warning: {}: {warning}", describe(&resource));
         }
-        match positions.entry(resource.key.clone()) {
-            Entry::Occupied(first) => resources[*first.get()] = resource,
-            Entry::Vacant(new) => {
-                new.insert(resources.len());
-                resources.push(resource);
-            }
+        let (index, first) = firsts.entry(resource.key.clone()).or_insert_with(|| (resources.len(), place.clone()));
+        match resources.get(*index) {
+            None => resources.push(resource),
+            Some(other) => ensure!(
+                other.spec == resource.spec && other.meta.labels == resource.meta.labels,
+                "{place}: {} is also defined in {first}, and differs: rename or remove one of them",
+                describe(&resource)
+            ),
         }
     }
     Ok(resources)

@@ -50,9 +50,9 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     }
     if flags.wait {
         let report = send::write(&request, query, &[], client).await?;
-        send::follow_holds(&report, None, client).await?;
+        send::follow_holds(&report, flags.timeout, client).await?;
         let revision = report.revision.context("nothing was deleted")?;
-        return wait::for_revision(revision, apply::WAIT_TIMEOUT, client).await;
+        return wait::for_revision(revision, flags.timeout.unwrap_or(apply::WAIT_TIMEOUT), client).await;
     }
     let query = if request.cascade { "?cascade=true" } else { query };
     let answer = client.send(Method::DELETE, &(item_path(kind, &flags.mesh, &flags.name) + query), None).await?;

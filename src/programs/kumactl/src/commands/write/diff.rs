@@ -79,7 +79,7 @@ pub(super) async fn dry_run(request: &WriteRequest, client: &Client) -> Result<(
 
 /// Says which calls the writes break, and which open connections they close. It never prevents them.
 pub(super) async fn warn_of_disruption(request: &WriteRequest, client: &Client) {
-    let report = async { preview(request, client).await?.decode::<PreviewReport>() };
+    let report = async { client.post("/preview?proxies=false", request).await?.decode::<PreviewReport>() };
     match tokio::time::timeout(WARNING_TIMEOUT, report).await {
         Ok(Ok(report)) => print_warnings(&report),
         // Kuma has no previews, and the write itself reports other errors.
@@ -105,13 +105,11 @@ fn as_written(
     variables: &BTreeMap<String, String>,
     namespace: Option<&str>,
 ) -> Result<Vec<Value>> {
-    let mut objects = Vec::new();
-    for manifests::LocatedDocument { place, document } in manifests::locate_documents(files, variables) {
-        let mut object = document.map_err(|reason| anyhow!("{place}: {reason}"))?;
+    let mut objects = manifests::list_documents(files, variables)?;
+    for object in &mut objects {
         if let Some((metadata, namespace)) = object.get_mut("metadata").and_then(Value::as_object_mut).zip(namespace) {
             metadata.entry("namespace").or_insert_with(|| namespace.into());
         }
-        objects.push(object);
     }
     ensure!(!objects.is_empty(), "the input has no resources");
     Ok(objects)

@@ -66,7 +66,8 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
         build_documents(flags, &settings, client).await? == request.apply,
         "the Mesh or its zones have changed during the preview: run the command again"
     );
-    let written = apply::parse(&[text.into()], &[].into())?;
+    let written =
+        apply::parse(&[crate::manifests::SourceFile { name: "the generated resources".to_owned(), text }], &[].into())?;
     send::write(&request, "", &written, client).await?;
     let keys = Vec::from_iter(written.into_iter().map(|it| it.key));
     wait::for_resources(&keys, apply::WAIT_TIMEOUT, client).await?;

@@ -16,7 +16,9 @@
   let { neighbors, report }: { neighbors: Schema<"ServiceNeighbors">; report?: Schema<"TrafficReport"> } = $props();
   const side: Side = $derived(route.get("tab") === "callees" ? "callees" : "callers");
   const edges = $derived(edgesOf(side, report));
-  const rows = $derived(neighbors[side].items.map((it) => callOf(side, it, edges, neighbors.workloads[0])));
+  const rows = $derived(
+    neighbors[side].items.map((it) => callOf(side, it, edges, neighbors.workloads[0], report?.failedCalls)),
+  );
   const NUMBERS = ["Traffic", "Errors/s", "Denied/s"].map((label) => ({ label, number: true }));
 </script>
 

@@ -23,7 +23,7 @@
     const edges = edgesOf(side, report);
     const known = new Map<string, Call>();
     for (const neighbor of [...neighbors[side].items, ...edges.map((edge) => neighborOf(side, edge))]) {
-      const call = callOf(side, neighbor, edges, neighbors.workloads[0]);
+      const call = callOf(side, neighbor, edges, neighbors.workloads[0], report?.failedCalls);
       if (!known.has(call.key)) known.set(call.key, call);
     }
     const busy = active[side].flatMap((key) => known.get(key) ?? []);

@@ -41,15 +41,25 @@ export function edgeKey(side: Side, edge: Edge): string {
   return side === "callers" ? `${edge.caller}@${edge.zone}` : edge.service.kri;
 }
 
-/** The address of the explanation of these calls, if there is one and the user may see it. */
-export function explainEdge(edge: Edge): string | undefined {
+/** The address of the explanation of these calls, if there is one and the user may see it. It is about one that failed, if any did. */
+export function explainEdge(edge: Edge, failed: Schema<"FailedCall">[] = []): string | undefined {
   if (!edge.service.type || !session.access.viewConfigDump) return undefined;
   const to = edge.routedFrom ? fullName(edge.routedFrom.kri) : `${fullName(edge.service.kri)}:${edge.port}`;
-  return explainHref(edgeKey("callers", edge), to);
+  return explainHref(
+    edgeKey("callers", edge),
+    to,
+    severity(edge) || edge.traffic.denied ? failed.find((it) => it.workload === edge.caller) : undefined,
+  );
 }
 
 /** `workload` is one of the service itself. */
-export function callOf(side: Side, neighbor: Schema<"Neighbor">, all: Edge[], workload?: string): Call {
+export function callOf(
+  side: Side,
+  neighbor: Schema<"Neighbor">,
+  all: Edge[],
+  workload?: string,
+  failed?: Schema<"FailedCall">[],
+): Call {
   const key = side === "callers" ? `${neighbor.name}@${neighbor.zone}` : (neighbor.service ?? neighbor.name);
   const edges = all.filter((edge) => edgeKey(side, edge) === key);
   const decision = neighbor.decisions.find((it) => !it.access.allowed) ?? neighbor.decisions[0];
@@ -57,7 +67,7 @@ export function callOf(side: Side, neighbor: Schema<"Neighbor">, all: Edge[], wo
   const to = decision?.kri ?? neighbor.service;
   const rule = decision?.access.rule;
   const explanation = edges[0]
-    ? explainEdge(edges[0])
+    ? explainEdge(edges[0], side === "callers" ? failed : [])
     : from && to && session.access.viewConfigDump && explainHref(from, fullName(to));
   return {
     key,

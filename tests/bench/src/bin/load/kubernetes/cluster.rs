@@ -16,7 +16,7 @@ const CORE: &str = "/api/v1";
 const DISCOVERY: &str = "/apis/discovery.k8s.io/v1";
 const KUMA: &str = "/apis/kuma.io/v1alpha1";
 
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     pub(super) servers: TestCluster,
     pub(super) mesh: Mesh,
     /// The ready Pods. A new one takes the place of the one that it replaces.
@@ -33,7 +33,7 @@ pub(super) enum Phase {
 }
 
 impl Cluster {
-    pub(super) async fn start(mesh: Mesh) -> Result<Self> {
+    pub(crate) async fn start(mesh: Mesh) -> Result<Self> {
         let servers = TestCluster::start(test_cluster::programs().await?).await?;
         servers.install_definitions().await?;
         servers.create_namespace(SYSTEM_NAMESPACE, json!({})).await?;
@@ -48,6 +48,15 @@ impl Cluster {
         cluster.send(Method::POST, &format!("{KUMA}/meshes"), default).await?;
         run_all(policies::generate(mesh, 5670).iter().map(|policy| cluster.create_policy(policy))).await?;
         Ok(cluster)
+    }
+
+    /// The variables of a control plane that runs in this cluster.
+    pub(crate) fn list_variables(&self) -> Result<Vec<(&'static str, String)>> {
+        Ok(vec![
+            ("KUBECONFIG", self.servers.kubeconfig()?.display().to_string()),
+            ("KUMA_ENVIRONMENT", "kubernetes".to_owned()),
+            ("KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT", sandbox::free_port()?.to_string()),
+        ])
     }
 
     /// Marks all policies as applied. They would wait forever for the Pods without a proxy, which is extra work.
@@ -120,7 +129,7 @@ impl Cluster {
     }
 
     /// Requests the token of a Pod.
-    pub(super) async fn prepare_launch(&self, pod: usize) -> Result<Launch> {
+    pub(crate) async fn prepare_launch(&self, pod: usize) -> Result<Launch> {
         let path = self.path(CORE, pod, &format!("serviceaccounts/{}/token", workload(self.mesh.service(pod))));
         let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": pod_name(pod)}}});
         let response = test_cluster::send(&self.client, Method::POST, &path, &request).await?;
@@ -191,6 +200,6 @@ fn ports() -> Value {
     json!([{"name": "main", "port": PORT, "appProtocol": "http"}])
 }
 
-pub(super) async fn run_all<T>(requests: impl Iterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+pub(crate) async fn run_all<T>(requests: impl Iterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
     stream::iter(requests).buffer_unordered(WRITERS).try_collect().await
 }

@@ -4,4 +4,5 @@ mod cluster;
 mod meter;
 mod phases;
 
-pub(crate) use phases::{Flags, run};
+pub(crate) use cluster::{Cluster, run_all};
+pub(crate) use phases::{Flags, run, until_stored};

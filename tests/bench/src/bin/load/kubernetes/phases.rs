@@ -53,11 +53,7 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     raise_file_limit(flags.proxies)?;
     let sandbox = Sandbox::for_control_planes()?;
     let mut cluster = Cluster::start(Mesh { namespaces: flags.namespaces.into(), ..mesh }).await?;
-    let variables = vec![
-        ("KUBECONFIG", cluster.servers.kubeconfig()?.display().to_string()),
-        ("KUMA_ENVIRONMENT", "kubernetes".to_owned()),
-        ("KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT", sandbox::free_port()?.to_string()),
-    ];
+    let variables = cluster.list_variables()?;
     let program = flags.program.clone().unwrap_or_else(|| sandbox.bin("kuma-cp"));
     let mut control_plane =
         ControlPlaneProcess::launch_kuma(&sandbox, &program, "kuma-cp", ControlPlaneSettings { variables })?;
@@ -92,7 +88,7 @@ async fn measure(flags: &Flags, cluster: &mut Cluster, control_plane: &mut Contr
 }
 
 /// Waits for as long as the number grows. It asks rarely, because each request costs CPU time.
-async fn until_stored(control_plane: &ControlPlaneProcess, kind: &str, count: usize) -> Result<()> {
+pub(crate) async fn until_stored(control_plane: &ControlPlaneProcess, kind: &str, count: usize) -> Result<()> {
     let path = format!("/meshes/{MESH}/{kind}?size=1");
     let mut total = None;
     loop {

@@ -41,6 +41,10 @@ pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Resu
         figures.add(&format!("calls: {name}, ms"), ms(started.elapsed()));
         ensure!(answer.pointer(rate).and_then(|it| it.as_f64()) > Some(0.0), "{path}: {:.2000}", answer.to_string());
     }
+    let before = target.usage()?;
+    let text = target.api()?.scrape().await?;
+    figures.add("calls: scrape, ms of CPU", ms(target.usage()?.cpu_since(&before)));
+    figures.add("calls: series in a scrape", text.lines().filter(|line| line.starts_with("mesh_")).count() as f64);
     fleet.tell(&Order::SetBusy(target.gets_reports)).await?;
     Ok(figures)
 }

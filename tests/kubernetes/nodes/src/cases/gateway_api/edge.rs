@@ -50,6 +50,10 @@ async fn change_under_load(ns: &Namespace, edge: &Namespace, outside: &Namespace
         edge.kubectl(&["get", "pods", "--output=name"]).await?.trim(),
         pods.trim(),
     );
+    let mut renamed = service("web");
+    renamed["spec"]["ports"][0]["name"] = json!("http-web");
+    ns.apply(&[renamed]).await?;
+    ns.expect("failures after a port of the backend is renamed", load.more(100).await?.last_failure, "");
     edge.kubectl(&["rollout", "restart", "deployment/edge-kuma"]).await?;
     edge.kubectl(&["wait", pods.trim(), "--for=delete", "--timeout=180s"]).await?;
     ns.expect("failed requests", load.more(20).await?.failed, 0);

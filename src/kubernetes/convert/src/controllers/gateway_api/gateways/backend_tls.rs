@@ -138,10 +138,10 @@ impl BackendTlsPolicy {
                 generation: self.object.metadata.generation,
                 now,
             };
-            let conditions = vec![
+            let conditions = new.complete(vec![
                 new.true_unless("Accepted", refusal.as_ref()),
                 new.true_unless("ResolvedRefs", self.unresolved.as_ref()),
-            ];
+            ]);
             StatusEntry::new(gateway, conditions)
         });
         replace_entries(stored, own)

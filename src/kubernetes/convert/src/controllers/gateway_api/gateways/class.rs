@@ -76,7 +76,7 @@ impl GatewayClassView {
         let new = Conditions { previous: &self.status.conditions, generation: self.metadata.generation, now };
         let features = FEATURES.split_whitespace().map(|name| SupportedFeature::Object { name: name.to_owned() });
         let accepted = new.true_unless("Accepted", self.find_error().as_ref());
-        Some(GatewayClassStatus { conditions: vec![accepted], supported_features: features.collect() })
+        Some(GatewayClassStatus { conditions: new.complete(vec![accepted]), supported_features: features.collect() })
             .filter(|it| self.is_ours() && *it != self.status)
     }
 }

@@ -60,6 +60,7 @@ impl ConvertedGateway {
             } else {
                 (self.describe_set(parent, errors, &new, pending.as_ref()), parent.listeners.as_ref().err())
             };
+            status.conditions = new.complete(status.conditions);
             let counts = count_routes(parent, seen.routes.get(index).map_or(&[], Vec::as_slice));
             let listeners = || parent.listeners.iter().flatten().zip(errors);
             status.listeners = listeners()
@@ -190,5 +191,10 @@ fn describe_listener(
         .list_kinds()
         .map(|kind| SupportedKind { group: GATEWAY_GROUP.to_owned(), kind: kind.name().to_owned() });
     let attached_routes = counts.get(name).copied().unwrap_or_default();
-    ListenerStatus { name: name.to_owned(), supported_kinds: kinds.collect(), attached_routes, conditions }
+    ListenerStatus {
+        name: name.to_owned(),
+        supported_kinds: kinds.collect(),
+        attached_routes,
+        conditions: new.complete(conditions),
+    }
 }
