@@ -52,8 +52,9 @@ async fn zipkin_and_a_tcp_backend_can_be_services_with_mtls() -> Result<()> {
     let lines = tokio::spawn(async move {
         loop {
             // The proxy also opens connections to see whether the port is served.
-            if let Some(line) = BufReader::new(logs.accept().await?.0).lines().next_line().await? {
-                return anyhow::Ok(line);
+            let mut connection = BufReader::new(logs.accept().await?.0).lines();
+            if let Some(line) = connection.next_line().await? {
+                return anyhow::Ok((line, connection));
             }
         }
     });
@@ -63,7 +64,9 @@ async fn zipkin_and_a_tcp_backend_can_be_services_with_mtls() -> Result<()> {
 
     let call = async || Ok((world.client.call("/pay").await?, zipkin.spans()?.len(), lines.is_finished()));
     until("a span and a line", call, |(_, spans, has_line)| *spans > 0 && *has_line).await?;
-    assert!(lines.await??.contains("GET /pay"));
+    // The connection stays open, because a receiver that closes it loses the next lines.
+    let (line, _connection) = lines.await??;
+    assert!(line.contains("GET /pay"));
     let report = world.control_plane.get("/check").await?;
     assert!(!report.to_string().contains("TelemetryDropped"), "{report:#}");
     Ok(())
