@@ -144,6 +144,11 @@ mod tests {
 
     use super::*;
 
+    fn in_zone(zone: &str) -> ActorSettings {
+        let view = xds::ViewSettings { zone: zone.into(), ..Default::default() };
+        ActorSettings { view: view.into(), ..ActorSettings::default() }
+    }
+
     #[test]
     fn stored_labels_are_the_given_and_the_computed_ones() {
         let inline = InlineDataplane::parse(
@@ -153,7 +158,7 @@ mod tests {
             .to_string(),
         )
         .unwrap();
-        let labels = inline.stored_labels(&ActorSettings { zone: "east".into(), ..ActorSettings::default() });
+        let labels = inline.stored_labels(&in_zone("east"));
         let labels: Vec<_> = labels.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         assert_eq!(
             labels,
@@ -176,8 +181,7 @@ mod tests {
             .to_string(),
         )
         .unwrap();
-        let spec =
-            inline.stored_spec(&ActorSettings { zone: "east".into(), ..ActorSettings::default() }, None).unwrap();
+        let spec = inline.stored_spec(&in_zone("east"), None).unwrap();
         assert_eq!(spec.json(), r#"{"networking":{"address":"10.0.0.1"}}"#);
     }
 

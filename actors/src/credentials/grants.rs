@@ -321,10 +321,12 @@ impl Grants {
             .map(|best| &best.key);
         let granted_ids = LazyCell::new(|| -> BTreeSet<String> {
             let granted = find_granted_labels(token, state, settings, claimant);
-            identities().filter_map(|identity| mesh_identity::granted_id(identity, &granted, &settings.zone)).collect()
+            identities()
+                .filter_map(|identity| mesh_identity::granted_id(identity, &granted, &settings.view.zone))
+                .collect()
         });
         for identity in identities().filter(|other| Some(&other.key) != issuing && selects(other, claimant.labels)) {
-            let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.zone) else { continue };
+            let Ok(id) = mesh_identity::spiffe_id(identity, claimant.labels, &settings.view.zone) else { continue };
             if !granted_ids.contains(&id) {
                 return Err(NotGranted::Listed { identity: Arc::clone(&identity.key.name), id });
             }
@@ -346,7 +348,7 @@ impl Grants {
     ) -> Result<(), NotGranted> {
         let Some(token) = self.token() else { return Ok(()) };
         let mesh = &*claimant.id.mesh;
-        let zone = &*settings.zone;
+        let zone = &*settings.view.zone;
         let Some(claimed) = spiffe_id(state, mesh, zone, claimant.labels) else {
             return check_workload(token, state, settings, claimant);
         };

@@ -133,7 +133,7 @@ pub(crate) async fn check_inbounds(
     }
     let stored = state.spec::<Dataplane>(&id.dataplane()).cloned();
     drop(state);
-    let is_in_cluster = shared.settings.kubernetes;
+    let is_in_cluster = shared.settings.view.kubernetes;
     let may_connect =
         |address: &IpAddr| *address == peer && !peer.is_loopback() || is_in_cluster && is_remote(*address);
     let address = stored.as_ref().and_then(|dataplane| dataplane.address().parse().ok()).filter(may_connect);

@@ -79,7 +79,7 @@ enum IdentityError {
 
 impl IdentityNeed {
     pub(crate) fn determine(state: &State, id: &ProxyId, settings: &ActorSettings, grants: &Grants) -> Self {
-        let zone = &*settings.zone;
+        let zone = &*settings.view.zone;
         let Some(dataplane) = state.get(&id.dataplane()) else { return Self::Nothing };
         let labels = &dataplane.meta.labels;
         let transition = state.record(&Transition::record(&id.mesh, false));
@@ -183,7 +183,7 @@ fn build_request(
     leaf_key: KeyAlgorithm,
     settings: &ActorSettings,
 ) -> Result<CertificateRequest, IdentityError> {
-    let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone)?;
+    let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.view.zone)?;
     let spiffe_id = SpiffeId::parse(&id)?;
     let pair = mesh_ca::load(state, identity, &settings.local_sources)?;
     let expiry = provider.certificate_expiry();
@@ -285,8 +285,7 @@ mod tests {
                 None => txn = txn.delete(Key::global(MESH, "default")),
             }
             state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
-            let view =
-                MeshView::build("default", state.iter(), &crate::mesh::view::settings(&ActorSettings::default()));
+            let view = MeshView::build("default", state.iter(), &ActorSettings::default().view);
             assert_eq!(matches!(need(&state), IdentityNeed::Unavailable(_)), expected, "{mode:?}");
             assert_eq!(has_identity(&view, "web"), expected, "{mode:?}");
         }
@@ -377,7 +376,7 @@ mod tests {
             let settings = ActorSettings::default();
             let resources =
                 [MESH, DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.list_kind(kind));
-            let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
+            let view = MeshView::build("default", resources, &settings.view);
             let has_need = !matches!(need(&state), IdentityNeed::Nothing);
             assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");
             assert_eq!(has_need, expected, "{kind} {name}");

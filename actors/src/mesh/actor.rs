@@ -87,7 +87,7 @@ impl MeshActor {
         let changes = shared.store.watch(None, KindFilter::All).in_effect();
         let events = changes.into_stream().ready_chunks(BURST_LEN_MAX).map(StoreEvents);
         let publisher = shared.publisher(mesh);
-        let settings = view::settings(&shared.settings);
+        let settings = Arc::clone(&shared.settings.view);
         let mesh = Arc::clone(mesh);
         let (lookups, results) = PendingLookups::new(shared);
         let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);

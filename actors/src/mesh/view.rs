@@ -9,29 +9,9 @@ use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH, MESH_IDENTITY, MESH_TLS, M
 use model::transition::Transition;
 use model::{Change, Key, Kind, Resource};
 use store::ChangeBatch;
-use xds::view::{Mode, ViewSettings};
 use xds::{MeshView, Touched};
 
 use crate::identities::is_admin_ca;
-use crate::settings::ActorSettings;
-
-pub(crate) fn settings(settings: &ActorSettings) -> Arc<ViewSettings> {
-    Arc::new(ViewSettings {
-        zone: Arc::clone(&settings.zone),
-        mode: Mode::Zone,
-        is_standalone: settings.is_standalone,
-        kubernetes: settings.kubernetes,
-        internal_addresses: settings.internal_addresses.clone(),
-        virtual_ranges: settings.virtual_ranges.clone(),
-        reserved_ranges: Vec::new(),
-        restricts_outbound: settings.restricts_outbound,
-        trusts_producers: settings.trusts_producers,
-        resolves_backends_anywhere: settings.resolves_backends_anywhere,
-        allows_local_endpoints: settings.allows_local_endpoints,
-        resumes_tls12_sessions: settings.resumes_tls12_sessions,
-        spire_socket_path: settings.spire_socket_path.clone(),
-    })
-}
 
 /// Whether a batch affects the view of `mesh`.
 pub(crate) fn concerns(mesh: &str, batch: &ChangeBatch) -> bool {

@@ -271,7 +271,8 @@ async fn labels_that_a_proxy_changed_do_not_pass_for_those_of_the_user() {
     let spec = DATAPLANE.codec.admit(dataplane_spec()).unwrap();
     let written = [web, selected, ("env", "dev")].map(|(label, value)| (label.to_owned(), value.to_owned()));
     let subject = model::labels::LabelSubject::new(DATAPLANE, &spec, "default", "web");
-    let site = model::labels::Site::Zone { name: settings().zone.to_string(), federated: false, kubernetes: false };
+    let site =
+        model::labels::Site::Zone { name: settings().view.zone.to_string(), federated: false, kubernetes: false };
     let labels = model::labels::compute(&written.into(), &subject, &site).unwrap();
     world.store.commit(Txn::new().put(key, labels, spec)).await.unwrap();
     for (labels, is_admitted) in [

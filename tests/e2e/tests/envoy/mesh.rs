@@ -41,7 +41,7 @@ impl Mesh {
     pub(crate) async fn start() -> Result<Self> {
         let store = Arc::new(MemoryStore::new());
         let settings = actors::ActorSettings {
-            zone: ZONE.into(),
+            view: Arc::new(xds::ViewSettings { zone: ZONE.into(), ..Default::default() }),
             authentication: Authentication::None,
             health: None,
             ..actors::ActorSettings::default()

@@ -208,7 +208,7 @@ fn internal_addresses_and_the_spire_socket_reach_proxies_and_the_api_alike() {
     let view = settings.view(&xds::ViewSettings::default());
     assert_eq!(view.internal_addresses, InternalAddresses::parse(&["100.64.0.0/10"]));
     assert_eq!(view.spire_socket_path, "/run/spire");
-    let proxies = settings.proxies("cp", None).unwrap();
+    let proxies = settings.proxies("cp", None).unwrap().view;
     assert_eq!(proxies.internal_addresses, view.internal_addresses);
     assert_eq!(proxies.spire_socket_path, view.spire_socket_path);
     assert_eq!((proxies.virtual_ranges.len(), &proxies.virtual_ranges), (3, &view.virtual_ranges));
