@@ -40,4 +40,4 @@ pub use outbound::{Memo, ResourceRule, ResourceRules};
 pub use policy::{InvalidPolicy, Policy, PolicyOrigin, PolicyRole, RuleOrigin};
 pub use policy_spec::PolicySpec;
 pub use selection::{ByInbound, InboundKey, ProxySubject};
-pub use set::{Matched, PolicySet, Shadow};
+pub use set::{PolicySet, Shadow};

@@ -16,6 +16,7 @@ use crate::inbound::{InboundRule, InboundRules};
 use crate::merge::{merge, strategy};
 use crate::outbound::ResourceRules;
 use crate::policy::{InvalidPolicy, Policy};
+use crate::selection::index::{PolicyRun, list_positions};
 use crate::selection::{ByInbound, InboundKey, ProxySubject};
 use crate::set::{PolicySet, Shadow};
 
@@ -104,7 +105,7 @@ fn memory_of_rules(rules: &ResourceRules) -> usize {
 #[derive(Debug, Default)]
 struct KnownParts {
     /// By the policies that select a dataplane.
-    parts: BTreeMap<Vec<u32>, Parts>,
+    parts: BTreeMap<Vec<PolicyRun>, Parts>,
     /// By those of them that have items in `to`.
     to: BTreeMap<Vec<u32>, Arc<ResourceRules>>,
     built: BuiltRules,
@@ -117,7 +118,7 @@ pub struct MeshRules {
     mesh: Option<Arc<Resource>>,
     resolved: ResolvedSet,
     parts: Mutex<KnownParts>,
-    inbound: Mutex<BTreeMap<Vec<u32>, Arc<InboundRules>>>,
+    inbound: Mutex<BTreeMap<Vec<PolicyRun>, Arc<InboundRules>>>,
     /// About the bytes of all rules that it has built.
     memory: AtomicUsize,
 }
@@ -170,11 +171,12 @@ impl MeshRules {
         Rules { kind: self.set.kind(), policies, inbound, to, proxy }
     }
 
-    fn parts(&self, matched: Vec<u32>) -> Parts {
+    fn parts(&self, runs: Vec<PolicyRun>) -> Parts {
         let KnownParts { parts, to, built } = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = parts.get(&matched) {
+        if let Some(known) = parts.get(&runs) {
             return known.clone();
         }
+        let matched = list_positions(&runs);
         let policies: Vec<_> =
             matched.iter().filter_map(|index| self.set.policies().get(*index as usize)).cloned().collect();
         let with_to = matched.iter().zip(&policies).filter(|(_, policy)| !policy.spec.to.is_empty());
@@ -188,17 +190,17 @@ impl MeshRules {
             proxy: proxy_conf(self.set.kind(), &policies).map(Arc::new),
             policies: Arc::new(policies),
         };
-        parts.insert(matched, made.clone());
+        parts.insert(runs, made.clone());
         self.memory.fetch_add(made.memory(), Ordering::Relaxed);
         made
     }
 
-    fn inbound_rules(&self, policies: Vec<u32>) -> Arc<InboundRules> {
+    fn inbound_rules(&self, policies: Vec<PolicyRun>) -> Arc<InboundRules> {
         let mut known = self.inbound.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(rules) = known.get(&policies) {
             return Arc::clone(rules);
         }
-        let rules = Arc::new(InboundRules::build(&self.set, &policies));
+        let rules = Arc::new(InboundRules::build(&self.set, &list_positions(&policies)));
         known.insert(policies, Arc::clone(&rules));
         self.memory.fetch_add(rules.memory(), Ordering::Relaxed);
         rules

@@ -5,6 +5,7 @@ pub mod gateway_routes;
 pub(crate) mod index;
 pub mod plaintext;
 pub mod protection;
+mod selector;
 
 pub use by_inbound::ByInbound;
 
@@ -14,13 +15,13 @@ use std::sync::Arc;
 use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::target_ref::RefKind;
 use model::labels::NAMESPACE;
-use model::{GatewayRules, Labels, Resource};
+use model::{Labels, Resource};
 use serde::Deserialize;
 
 use self::index::{LabelHash, label_hash};
+use self::selector::Selector;
 use crate::policy::{Policy, PolicyOrigin, PolicyRole};
 use crate::policy_spec::PolicySpecError;
-use crate::target_ref::includes;
 use model::kri::display_name;
 
 /// The address of an inbound, or of a listener of a zone proxy or gateway.
@@ -155,36 +156,17 @@ impl Selection {
 /// A dataplane without inbounds is selected too, so that policies for its outgoing traffic apply. (In Kuma
 /// no policy selects it.)
 pub fn select(policy: &Policy, subject: &ProxySubject) -> Selection {
-    if !matches_labels(policy, subject) {
-        return Selection::None;
-    }
-    let target = &policy.spec.target_ref;
-    match target.section().filter(|_| target.kind == RefKind::Dataplane) {
-        None => Selection::All,
-        Some(section) if subject.has_section(section) => Selection::Section(section.into()),
-        Some(_) => Selection::None,
-    }
+    Selector::new(policy).select(subject)
 }
 
 /// Whether `policy` would select the dataplane if it had no `sectionName`.
 pub fn matches_labels(policy: &Policy, subject: &ProxySubject) -> bool {
-    if !zone_allows(policy, subject) || !namespace_allows(policy, subject) {
-        return false;
-    }
-    if policy.list_excluded().is_some_and(|excluded| excluded.contains(&subject.labels)) {
-        return false;
-    }
-    let target = &policy.spec.target_ref;
-    match target.kind {
-        RefKind::Mesh => true,
-        RefKind::Dataplane => target.labels.as_ref().is_none_or(|wanted| includes(&subject.labels, wanted)),
-        RefKind::MeshGateway
-        | RefKind::MeshService
-        | RefKind::MeshExternalService
-        | RefKind::MeshMultiZoneService
-        | RefKind::MeshHttpRoute
-        | RefKind::Unknown(_) => false,
-    }
+    Selector::new(policy).matches_labels(subject)
+}
+
+/// Whether the `rules` of a policy apply to the inbounds of a dataplane that it selects.
+pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
+    Selector::new(policy).applies_rules(subject)
 }
 
 /// Labels that every dataplane has which the policy selects.
@@ -199,54 +181,4 @@ pub fn required_labels(policy: &Policy) -> impl Iterator<Item = (&str, &str)> {
 /// The [`required_labels`] as a map, for a lookup in a [`LabelIndex`](crate::label_index::LabelIndex).
 pub fn collect_required_labels(policy: &Policy) -> Labels {
     required_labels(policy).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
-
-/// Whether a policy is for clients in all namespaces and zones.
-fn is_for_all_clients(policy: &Policy) -> bool {
-    policy.role == PolicyRole::Producer && !policy.is_confined
-}
-
-/// A policy from a zone applies only to dataplanes of that zone, unless it belongs to a producer.
-fn zone_allows(policy: &Policy, subject: &ProxySubject) -> bool {
-    if is_for_all_clients(policy) {
-        return true;
-    }
-    // Without a label the dataplane belongs to this control plane. A producer's policy from another zone has the origin
-    // of the global control plane that passed it on.
-    if !policy.is_confined && (!subject.zone_origin || policy.origin != PolicyOrigin::Zone) {
-        return true;
-    }
-    let policy_zone = policy.resource.label("kuma.io/zone").filter(|zone| !zone.is_empty());
-    policy_zone.is_none_or(|zone| subject.label("kuma.io/zone").is_none_or(|own| own == zone))
-}
-
-/// The policies of consumers and workload owners apply only to dataplanes in their own namespace.
-fn namespace_allows(policy: &Policy, subject: &ProxySubject) -> bool {
-    match policy.role {
-        PolicyRole::System => true,
-        PolicyRole::Producer => {
-            subject.trusts_producers || is_for_all_clients(policy) || is_in_namespace(policy, subject)
-        }
-        PolicyRole::Consumer | PolicyRole::WorkloadOwner => is_in_namespace(policy, subject),
-    }
-}
-
-/// Whether the `rules` of a policy apply to the inbounds of a dataplane that it selects. A producer decides about calls to
-/// its service, and else only about its own namespace. (In Kuma its rules apply to all dataplanes.)
-pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
-    (policy.role != PolicyRole::Producer || policy.spec.rules.is_empty() || is_in_namespace(policy, subject))
-        && (!subject.is_gateway || applies_to_gateway_listeners(policy))
-}
-
-fn applies_to_gateway_listeners(policy: &Policy) -> bool {
-    match policy.resource.key.kind.at_gateway {
-        GatewayRules::Never => false,
-        GatewayRules::IfSelected => policy.spec.target_ref.labels.as_ref().is_some_and(|labels| !labels.is_empty()),
-        GatewayRules::Always => true,
-    }
-}
-
-fn is_in_namespace(policy: &Policy, subject: &ProxySubject) -> bool {
-    let namespace = policy.resource.label("k8s.kuma.io/namespace").filter(|namespace| !namespace.is_empty());
-    namespace.is_some() && namespace == subject.label("k8s.kuma.io/namespace")
 }

@@ -9,7 +9,7 @@ use crate::destinations::PolicyTargets;
 use crate::outbound::merged::SharedMerges;
 use crate::outbound::targets::targets_of;
 use crate::policy::{InvalidPolicy, Policy};
-use crate::selection::index::PolicyIndex;
+use crate::selection::index::{PolicyIndex, PolicyRun};
 use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};
 
 /// Whether to include policies that are only evaluated (label `kuma.io/effect: shadow`).
@@ -43,13 +43,13 @@ pub struct PolicySet {
     pub(crate) merges: Arc<SharedMerges>,
 }
 
-/// The policies that select a dataplane, as indexes into the set, lowest precedence first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Matched {
+/// The policies that select a dataplane, lowest precedence first.
+#[derive(Default)]
+pub(crate) struct Matched {
     /// The policies that select the dataplane.
-    pub policies: Vec<u32>,
+    pub(crate) policies: Vec<PolicyRun>,
     /// The policies that select each inbound. An inbound without any is missing.
-    pub inbounds: BTreeMap<InboundKey, Vec<u32>>,
+    pub(crate) inbounds: BTreeMap<InboundKey, Vec<PolicyRun>>,
 }
 
 impl PolicySet {
@@ -127,10 +127,10 @@ impl PolicySet {
     }
 
     /// The policies that select a dataplane, and each of its inbounds.
-    pub fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
+    pub(crate) fn match_dataplane(&self, subject: &ProxySubject, shadow: Shadow) -> Matched {
         let mut matched = Matched::default();
-        for index in self.index.get_or_init(|| PolicyIndex::new(&self.policies)).candidates(subject) {
-            let policy = &self.policies[index as usize];
+        for run in self.index.get_or_init(|| PolicyIndex::new(&self.policies)).candidates(subject) {
+            let policy = &self.policies[run.start as usize];
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
             }
@@ -138,12 +138,12 @@ impl PolicySet {
             if selection == Selection::None {
                 continue;
             }
-            matched.policies.push(index);
+            matched.policies.push(run);
             if !rules_apply(policy, subject) {
                 continue;
             }
             for (key, _) in subject.inbounds().filter(|(_, section)| selection.covers(section)) {
-                matched.inbounds.entry(key.clone()).or_default().push(index);
+                matched.inbounds.entry(key.clone()).or_default().push(run);
             }
         }
         matched
