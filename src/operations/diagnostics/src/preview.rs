@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use analysis::observed::list_newly_denied;
 use analysis::preview::{
-    LIMITING_KINDS, MeasuredTraffic, MeshComparison, PreviewDetail, compare, list_exceeded_limits, omit_active_callers,
-    rank_by_rate,
+    LIMITING_KINDS, MeasuredTraffic, MeshComparison, PreviewDetail, compare, list_exceeded_limits,
+    list_limited_services, omit_active_callers, rank_by_rate,
 };
 use api_types::{MeshEffect, MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use controllers::{ControllerSettings, IndexCache};
@@ -54,8 +54,15 @@ pub enum EffectsError {
 #[derive(Default)]
 pub struct DraftEffects {
     pub effects: ZoneEffects,
-    /// The views before and after of the meshes in which timeouts or limits change.
-    limited: Vec<[Arc<MeshView>; 2]>,
+    limited: Vec<LimitedMesh>,
+}
+
+/// A mesh in which timeouts or limits change.
+struct LimitedMesh {
+    /// Before and after.
+    views: [Arc<MeshView>; 2],
+    /// See [`list_limited_services`].
+    services: Option<BTreeSet<String>>,
 }
 
 /// Computes the effects of writes in this zone before they are made.
@@ -103,7 +110,10 @@ impl Previewer {
         for mesh in meshes {
             if changes.iter().any(|change| MeshView::holds(mesh, &change.key)) {
                 let views = self.add_mesh(draft.base(), mesh, &changes, detail, &mut effects)?;
-                limited.extend(changes_limits(&changes).then_some(views));
+                if changes_limits(&changes) {
+                    let services = list_limited_services([&views[0], &views[1]], &changes);
+                    limited.push(LimitedMesh { views, services });
+                }
             }
         }
         Ok(DraftEffects { effects, limited })
@@ -111,9 +121,10 @@ impl Previewer {
 
     /// Adds the calls of this zone that exceed a new limit. Then it adds the current rates to all broken calls, and keeps the busiest.
     pub async fn add_measurements(&self, DraftEffects { mut effects, limited }: DraftEffects) -> ZoneEffects {
-        for views in limited {
+        for LimitedMesh { views, services } in limited {
             let mesh = Arc::clone(views[0].mesh());
-            let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, self.traffic.measure_traffic(&mesh)).await else {
+            let measuring = self.traffic.measure_traffic(&mesh, services.as_ref());
+            let Ok(traffic) = tokio::time::timeout(RATES_TIMEOUT, measuring).await else {
                 effects
                     .not_covered
                     .push("whether calls exceed the new limits: a replica answers too slowly".to_owned());

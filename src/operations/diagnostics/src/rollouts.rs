@@ -138,8 +138,10 @@ impl RolloutObserver {
         let changed = effect.changed_proxies.iter().filter_map(|name| views[0].dataplane(name));
         let proxies = changed.map(|entry| with_workload(entry)).collect();
         let query = StageQuery { mesh: views[0].mesh().to_string(), proxies, ..StageQuery::default() };
-        let (report, traffic) =
-            futures::join!(self.calls.collect_stage(query.clone(), None), self.traffic.measure_traffic(&query.mesh));
+        let (report, traffic) = futures::join!(
+            self.calls.collect_stage(query.clone(), None),
+            self.traffic.measure_traffic(&query.mesh, None)
+        );
         let report = report?;
         let traffic = Arc::new(traffic);
         if changes_limits(&changes) {

@@ -109,6 +109,16 @@ impl MeshView {
         users
     }
 
+    /// The destinations that these policies apply to; `None` if they may apply to more.
+    pub fn find_policy_destinations(&self, keys: &[&Key]) -> Option<BTreeSet<Kri>> {
+        let mut search = Search { view: self, searches: 0 };
+        let mut found = BTreeSet::new();
+        for policy in keys.iter().filter_map(|key| self.policies.get(key)) {
+            found.extend(search.destinations_of(policy)?);
+        }
+        Some(found)
+    }
+
     /// The proxies whose calls would suffer if they kept the `previous` view for some seconds. Only Dataplanes may differ.
     pub fn find_urgent_callers(&self, previous: &Self) -> Touched {
         let has_same_ports =

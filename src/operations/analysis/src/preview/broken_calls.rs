@@ -72,6 +72,8 @@ pub(super) struct CallComparison<'a> {
     /// Those of the second view.
     facts: MeshFacts<'a>,
     ports: Rc<[CalledPort<'a>]>,
+    /// The positions in `ports`, by [`CalledPort::resource`].
+    positions: BTreeMap<String, Vec<usize>>,
     /// The ports of the services whose instances may accept other callers.
     changed_servers: BTreeSet<String>,
     /// By the addresses of the listeners. The configurations outlive it.
@@ -121,11 +123,14 @@ impl<'a> CallComparison<'a> {
                 })
             });
         let ports: Rc<[_]> = ports.collect();
+        let mut positions = BTreeMap::<_, Vec<_>>::new();
+        ports.iter().enumerate().for_each(|(at, it)| positions.entry(it.resource.clone()).or_default().push(at));
         let changed = ports.iter().filter(|it| changed_servers.contains(&it.service.kri));
         Self {
             views: [before, after.view],
             facts: after,
             changed_servers: changed.map(|it| it.resource.clone()).collect(),
+            positions,
             ports,
             routings: BTreeMap::new(),
             backends: BTreeMap::new(),
@@ -160,8 +165,11 @@ impl<'a> CallComparison<'a> {
         let may_be_routed =
             |kri| !patches.policies.is_empty() || http.to.compute(kri).or_else(|| tcp.to.compute(kri)).is_some();
         let ports = Rc::clone(&self.ports);
-        for (at, called) in ports.iter().enumerate() {
-            let Some(old) = before.get(ResourceType::Listener, &called.resource) else { continue };
+        let own = before.resources(ResourceType::Listener).iter().flat_map(|listener| {
+            self.positions.get(&*listener.resource.name).into_iter().flatten().map(move |at| (*at, listener))
+        });
+        for (at, old) in Vec::from_iter(own) {
+            let called = &ports[at];
             let is_changed =
                 |name: &str| class.has_new_ids || changed.contains(name) || self.changed_servers.contains(name);
             let name = called.resource.as_str();

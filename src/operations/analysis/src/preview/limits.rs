@@ -1,7 +1,7 @@
 //! Compares new timeouts and limits with the durations, rates and open connections that proxies have measured. Open connections
 //! and streams keep their settings, so a stage of a rollout may never show these failures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api_types::{AffectedCaller, BrokenCalls, Excerpt};
@@ -12,7 +12,7 @@ use model::kinds::mesh_rate_limit::{Rate, RateLimitConf};
 use model::kinds::mesh_retry::RetryConf;
 use model::kinds::mesh_timeout::TimeoutConf;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_RATE_LIMIT, MESH_RETRY, MESH_TIMEOUT};
-use model::{Kind, Kri};
+use model::{Change, Kind, Kri};
 use policy::{Rules, Shadow};
 use serde::de::DeserializeOwned;
 use xds::MeshView;
@@ -69,6 +69,16 @@ struct Measurement {
     recent: Vec<(u32, CallTally)>,
     /// The number of proxies that share them.
     proxies: usize,
+}
+
+/// The services whose calls can get other limits, as traffic reports name them; `None` for all.
+pub fn list_limited_services(views: [&MeshView; 2], changes: &[Change]) -> Option<BTreeSet<String>> {
+    let keys = Vec::from_iter(changes.iter().map(|it| &it.key).filter(|key| MeshView::holds(views[0].mesh(), key)));
+    if !keys.iter().all(|key| LIMITING_KINDS.contains(&key.kind)) {
+        return None;
+    }
+    let [before, after] = views.map(|view| view.find_policy_destinations(&keys));
+    Some(before?.union(&after?).map(|kri| kri.with_section("").to_string()).collect())
 }
 
 /// The calls that work in the first view, and exceed a limit of the second.

@@ -19,7 +19,7 @@ pub(crate) mod tests;
 mod wording;
 
 pub use fields::field_changes;
-pub use limits::{LIMITING_KINDS, MeasuredTraffic, list_exceeded_limits};
+pub use limits::{LIMITING_KINDS, MeasuredTraffic, list_exceeded_limits, list_limited_services};
 pub use permissions::denies_calls;
 pub use proxies::{MeshComparison, PreviewDetail, compare};
 pub use rates::{CallRates, omit_active_callers, rank_by_rate};

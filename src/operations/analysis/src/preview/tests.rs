@@ -25,13 +25,17 @@ pub(crate) fn preview(stored: &[Value], written: &[Value]) -> MeshEffect {
     })
 }
 
-fn compare_documents(view: &MeshView, written: &[Value]) -> MeshComparison {
+fn list_changes(view: &MeshView, written: &[Value]) -> Vec<Change> {
     let change = |document: &Value| {
         let new = resource(document);
         let before = view.resource(&new.key).cloned();
         Change { key: new.key.clone(), before, after: document.get("deleted").is_none().then_some(new) }
     };
-    let changes = Vec::from_iter(written.iter().map(change));
+    written.iter().map(change).collect()
+}
+
+fn compare_documents(view: &MeshView, written: &[Value]) -> MeshComparison {
+    let changes = list_changes(view, written);
     let [whole, of_traffic] = [super::PreviewDetail::Everything, super::PreviewDetail::Traffic]
         .map(|detail| compare(view, &changes, detail, |_| Default::default(), |_| true).unwrap());
     let [expected, found] = [&whole.effect, &of_traffic.effect]
@@ -329,5 +333,28 @@ fn the_cost_of_a_small_change_does_not_grow_with_the_mesh() {
     // Except for a new service, the other outbounds of the callers do not count either.
     for (written, caller) in small_changes().iter().zip(["web", "web", "web", "guest"]) {
         assert_eq!(measure(2, caller, written), measure(40, caller, written), "{written}");
+    }
+}
+
+#[test]
+fn calls_are_measured_only_for_the_services_that_a_limit_had_or_gets() {
+    let timeout = |target: Value| {
+        named("MeshTimeout", "t", json!({"to": [{"targetRef": target, "default": {"idleTimeout": "1s"}}]}))
+    };
+    let to = |name| timeout(select("MeshService", name));
+    let inbound = named("MeshTimeout", "t", json!({"rules": [{"default": {"idleTimeout": "1s"}}]}));
+    for (written, expected) in [
+        (vec![to("canary")], Some("api canary")),
+        (vec![deleted(to("canary"))], Some("api")),
+        (vec![timeout(json!({"kind": "Mesh"}))], None),
+        (vec![inbound], None),
+        (vec![to("api"), proxy("web", 9)], None),
+    ] {
+        let found = ask(&[service("canary", 3, "http"), to("api")], |facts| {
+            let changes = list_changes(facts.view, &written);
+            super::list_limited_services([facts.view, &facts.view.fold(&changes).0], &changes)
+        });
+        let names = found.map(|all| Vec::from_iter(all.iter().map(|it| model::Kri::parse(it).unwrap().name)).join(" "));
+        assert_eq!(names.as_deref(), expected, "{written:?}");
     }
 }

@@ -184,11 +184,12 @@ impl TrafficInspector {
         })
     }
 
-    /// The sums of the calls in this zone. The calls of a replica that does not answer are missing.
-    pub(crate) async fn measure_traffic(&self, mesh: &str) -> MeasuredTraffic {
+    /// The sums of the calls in this zone to these services, or to all. The calls of a replica that does not answer are missing.
+    pub(crate) async fn measure_traffic(&self, mesh: &str, services: Option<&BTreeSet<String>>) -> MeasuredTraffic {
         let sum = async |window_s: u32| {
             let mut collector = self.start_collecting();
-            let ports = collector.query(Some(mesh), None, SeriesFilter::Sums { window_s, with_callers: true }).await;
+            let ports =
+                collector.query(Some(mesh), services, SeriesFilter::Sums { window_s, with_callers: true }).await;
             let seconds = collector.clock.now.saturating_sub(collector.clock.start_of(window_s)).max(1);
             (seconds, Vec::from_iter(ports.into_iter().map(|(_, port)| port)))
         };
