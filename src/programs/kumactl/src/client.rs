@@ -30,6 +30,8 @@ pub(crate) use self::tunnel::ClusterAddress;
 use self::tunnel::Tunnel;
 use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL, OIDC_AUTH_TYPE};
 
+/// A command that reads many resources one by one sends so many requests at the same time, because each takes a round trip.
+pub(crate) const READS_MAX: usize = 8;
 /// Timeout for uploads.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 

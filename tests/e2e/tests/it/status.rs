@@ -146,6 +146,29 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
 }
 
 #[tokio::test]
+async fn wait_names_the_one_policy_of_a_file_that_is_stored_with_another_spec() -> Result<()> {
+    let sandbox = Sandbox::for_control_planes()?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "cp", ControlPlaneSettings::default()).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let format_file = |count: usize, first_seconds: usize| {
+        let documents = (0..count).map(|index| {
+            let seconds = if index == 0 { first_seconds } else { 7 };
+            let to = json!({"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": format!("{seconds}s")}});
+            resource("MeshTimeout", &format!("slow-{index}"), json!({"to": [to]})).to_string()
+        });
+        Vec::from_iter(documents).join("\n---\n")
+    };
+    kumactl.ok(&["apply", "-f", "-"], &format_file(20, 7)).await?;
+    // Few policies are read one by one, and many as a list.
+    for count in [2, 20] {
+        kumactl.ok(WAIT, &format_file(count, 7)).await?;
+        let (code, _, told) = kumactl.run(WAIT, &format_file(count, 8)).await?;
+        ensure!(code == Some(2) && told.contains("slow-0 is stored with another spec"), "{count}: {code:?} {told}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn stored_resources_without_effect_are_errors() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_IPAM_MESH_SERVICE_CIDR", "241.0.0.0/31".to_owned())];

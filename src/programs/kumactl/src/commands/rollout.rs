@@ -4,6 +4,7 @@ mod canary;
 mod gateway_routes;
 pub(super) mod manifest;
 mod neighbors;
+mod stored_specs;
 mod text;
 
 use std::cmp::Reverse;
@@ -12,13 +13,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use api_types::{ApplyReport, NamedResource, PromoteRequest, RolloutChanges, UndoRequest};
-use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use model::kinds::mesh_rollout::RolloutPhase;
-use model::kinds::mesh_traffic_permission::tighten_new_entries;
 use model::registry::MESH_ROLLOUT;
 use model::{Key, Spec};
-use serde_json::Value;
 use tokio::time::Instant;
 
 use self::manifest::Form;
@@ -30,8 +28,6 @@ use crate::output::format_body;
 use crate::pages::{self, List};
 use crate::resources::{item_path, list_path};
 
-/// So many resources are read at the same time, because each read takes a round trip.
-const READS_MAX: usize = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A rollout outlives an election or a restart of its control plane, and so does the wait for it.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
@@ -156,40 +152,13 @@ pub(super) async fn follow_changes_of(
     for key in named.chain(changing.map(Rollout::key)).filter(|key| followed.insert(key.clone())) {
         follow(&key, timeout, Format::Table, client).await?;
     }
-    let policies = stream::iter(expected.iter().filter(|(key, _)| key.kind.is_policy));
-    let mut reads = policies.map(|(key, spec)| read_current_spec(key, spec, client)).buffered(READS_MAX);
-    while let Some((key, spec, stored)) = reads.try_next().await? {
-        if !stored.as_ref().is_some_and(|stored| is_stored_as(spec, stored)) {
-            let newest = all.iter().find(|rollout| rollout.changes(key));
-            newest.filter(|it| it.status.phase.has_ended()).map_or(Ok(()), to_result)?;
-            let differs = format!("{key} is stored with another spec than in the file: see `kumactl diff`");
-            ensure!(stored.is_none(), NotEverywhere::Refused(differs));
-        }
+    for (key, stored) in stored_specs::list_different(expected, client).await? {
+        let newest = all.iter().find(|rollout| rollout.changes(key));
+        newest.filter(|it| it.status.phase.has_ended()).map_or(Ok(()), to_result)?;
+        let differs = format!("{key} is stored with another spec than in the file: see `kumactl diff`");
+        ensure!(stored.is_none(), NotEverywhere::Refused(differs));
     }
     Ok(())
-}
-
-/// Returns its arguments with the stored spec. Only a replica that may be behind needs the slower read.
-async fn read_current_spec<'a>(
-    key: &'a Key,
-    spec: &'a Spec,
-    client: &Client,
-) -> Result<(&'a Key, &'a Spec, Option<Spec>)> {
-    let stored = read_spec(key, "", client).await?.filter(|stored| is_stored_as(spec, stored));
-    Ok((key, spec, if stored.is_some() { stored } else { read_spec(key, "?consistent=true", client).await? }))
-}
-
-/// Whether a write of `written` would leave `stored` as it is. The control plane rewrites the new entries of permissions.
-fn is_stored_as(written: &Spec, stored: &Spec) -> bool {
-    written == stored || tighten_new_entries(written, [stored]).is_some_and(|tightened| tightened.spec == *stored)
-}
-
-async fn read_spec(key: &Key, query: &str, client: &Client) -> Result<Option<Spec>> {
-    let answer = client.send(reqwest::Method::GET, &(item_path(key.kind, &key.mesh, &key.name) + query), None).await?;
-    if answer.status == 404 {
-        return Ok(None);
-    }
-    Ok(Some(key.kind.codec.admit(answer.json()?.decode::<Value>()?["spec"].take())?))
 }
 
 /// Prints the progress of a rollout until it ends or needs an operator.
