@@ -32,7 +32,7 @@ pub(super) enum Author {
 pub(super) fn compose(text: &str, author: Author) -> Result<Vec<Node>, BadYaml> {
     let mut composer = Composer {
         author,
-        parser: Parser::new_from_str(text),
+        parser: start_parser(text),
         lines_before: 0,
         last: Span::default(),
         anchors: HashMap::new(),
@@ -63,10 +63,15 @@ pub(super) fn compose(text: &str, author: Author) -> Result<Vec<Node>, BadYaml> 
         // In a stream of JSON values, the next one follows without `---`.
         if let Some(after) = composer.last.end.byte_offset().and_then(|end| rest.get(end..)).filter(|_| is_json) {
             composer.lines_before += composer.last.end.line() - 1;
-            composer.parser = Parser::new_from_str(after);
+            composer.parser = start_parser(after);
             rest = after;
         }
     }
+}
+
+/// To report comments, each new parser would search all of its text, and would refuse a long series of them.
+fn start_parser(text: &str) -> Parser<'_, StrInput<'_>> {
+    Parser::new_from_str_with_options(text, granit_parser::options! { emit_comments: false })
 }
 
 struct Composer<'a> {
@@ -96,7 +101,7 @@ impl<'a> Composer<'a> {
         for parsed in self.parser.by_ref() {
             let (event, span) =
                 parsed.map_err(|error| BadYaml::new(self.lines_before + error.marker().line(), error.info()))?;
-            if !matches!(event, Event::Comment(..) | Event::Anchor(..)) {
+            if !matches!(event, Event::Anchor(..)) {
                 self.last = span;
                 return Ok(event);
             }

@@ -31,6 +31,18 @@ fn documents_are_separated_and_empty_ones_left_out() {
 }
 
 #[test]
+fn any_number_of_lines_can_be_commented_out() {
+    let comments = "  # - old\n".repeat(500);
+    for (text, expected) in [
+        (format!("a:\n{comments}  - new\n"), json!({"a": ["new"]})),
+        (format!("a:\n{comments}b: 1\n"), json!({"a": null, "b": 1})),
+        (format!("-\n{comments}- new\n"), json!([null, "new"])),
+    ] {
+        assert_eq!(read(&text), Ok(expected));
+    }
+}
+
+#[test]
 fn aliases_and_merges_that_stand_for_much_are_refused() {
     let keys: Vec<_> = (0..300).map(|i| format!("k{i}: 1")).collect();
     let base = format!("a: &a {{{}}}\n", keys.join(", "));
