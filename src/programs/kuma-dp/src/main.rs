@@ -58,11 +58,12 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
         hidden_token::hide_join_token(token);
     }
     log::start(&cli.log)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .context("could not start the runtime")?;
+    // The watcher of the rules has one task. With workers, each of its checks would wake two threads.
+    let mut builder = match cli.command {
+        Command::Redirect(_) => tokio::runtime::Builder::new_current_thread(),
+        _ => tokio::runtime::Builder::new_multi_thread(),
+    };
+    let runtime = builder.worker_threads(2).enable_all().build().context("could not start the runtime")?;
     match cli.command {
         Command::Run(flags) => runtime.block_on(start::run(*flags, &cli.log.log_level)),
         Command::Reload(flags) => {
