@@ -325,6 +325,9 @@ fn refused(why: &ObjectRefusal) -> Problem {
 /// Describes a change of labels and spec.
 pub(super) fn outcome(Change { key, before, after }: &Change) -> WriteOutcome {
     let (before, after) = match (before, after) {
+        (Some(before), Some(after)) if Arc::ptr_eq(before, after) => {
+            return WriteOutcome::new(key.into(), WriteAction::Unchanged);
+        }
         (Some(before), Some(after)) => (before, after),
         (None, _) => return WriteOutcome::new(key.into(), WriteAction::Created),
         (_, None) => return WriteOutcome::new(key.into(), WriteAction::Deleted),

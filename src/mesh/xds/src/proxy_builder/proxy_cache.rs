@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 
-use model::{Kri, Resource, registry};
+use model::registry::{self, DATAPLANE, MESH_RETRY, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION};
+use model::{Kind, Kri, Resource};
 
 use super::ProxyInputs;
 use super::assemble::ProxyParts;
@@ -38,8 +39,13 @@ pub(super) enum Extent {
 }
 
 impl ProxyCache {
-    /// For comparing the listeners for calls, or two views that differ only in services, permissions and other Dataplanes. Its
-    /// configurations lack the parts that are neither shared nor depend on those, so they must not be served.
+    /// Whether a change of this kind leaves the own parts of proxies alone. A Dataplane changes those of its own proxy.
+    pub fn keeps_own_parts(kind: Kind) -> bool {
+        kind.is_destination || [DATAPLANE, MESH_RETRY, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION].contains(&kind)
+    }
+
+    /// For comparing the listeners for calls, or two views that differ only in kinds that [keep the own parts](Self::keeps_own_parts).
+    /// Its configurations lack the parts that proxies do not share, so they must not be served.
     pub fn without_own_parts() -> Self {
         Self { last: None, extent: Extent::SharedParts }
     }

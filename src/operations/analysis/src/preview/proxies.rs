@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api_types::{BrokenCalls, ClosedConnections, Excerpt, MeshEffect};
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
 use model::{Change, Fault, Kri};
 use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
@@ -179,8 +179,7 @@ fn generate_touched(
 ) -> Vec<ComparedProxy> {
     let held: Vec<_> =
         changes.iter().map(|change| &change.key).filter(|key| MeshView::holds(before.mesh(), key)).collect();
-    let keeps_own_parts =
-        held.iter().all(|key| [DATAPLANE, MESH_TRAFFIC_PERMISSION].contains(&key.kind) || key.kind.is_destination);
+    let keeps_own_parts = held.iter().all(|key| ProxyCache::keeps_own_parts(key.kind));
     let changes_identities = held.iter().any(|key| key.kind == MESH_IDENTITY);
     let written: BTreeSet<_> = held.iter().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
     let names: BTreeSet<_> =
