@@ -146,7 +146,7 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
 }
 
 #[tokio::test]
-async fn wait_names_the_one_policy_of_a_file_that_is_stored_with_another_spec() -> Result<()> {
+async fn wait_and_diff_name_the_one_policy_of_a_file_that_is_stored_with_another_spec() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "cp", ControlPlaneSettings::default()).await?;
     let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
@@ -158,13 +158,20 @@ async fn wait_names_the_one_policy_of_a_file_that_is_stored_with_another_spec() 
         });
         Vec::from_iter(documents).join("\n---\n")
     };
-    kumactl.ok(&["apply", "-f", "-"], &format_file(20, 7)).await?;
+    kumactl.ok(&["apply", "-f", "-"], &format_file(30, 7)).await?;
     // Few policies are read one by one, and many as a list.
-    for count in [2, 20] {
+    for count in [2, 30] {
         kumactl.ok(WAIT, &format_file(count, 7)).await?;
         let (code, _, told) = kumactl.run(WAIT, &format_file(count, 8)).await?;
         ensure!(code == Some(2) && told.contains("slow-0 is stored with another spec"), "{count}: {code:?} {told}");
     }
+    let (_, shown, _) = kumactl.run(&["diff", "-f", "-"], &format_file(30, 8)).await?;
+    ensure!(shown.starts_with("29 resources are unchanged\nMeshTimeout default/slow-0 would be updated"), "{shown}");
+
+    let directory = sandbox.dir().join("policies");
+    std::fs::create_dir_all(directory.join("team"))?;
+    std::fs::write(directory.join("team/slow.json"), format_file(1, 8))?;
+    expect(&kumactl, &["wait", "-R", "-f", &directory.to_string_lossy()], &Value::Null, 2, "slow-0 is stored").await?;
     Ok(())
 }
 

@@ -262,9 +262,12 @@ pub(crate) struct WaitFlags {
     /// the revision of the write, from the header Kuma-Revision
     #[arg(long)]
     pub(crate) revision: Option<u64>,
-    /// wait for the newest revision of the resources in this file
+    /// wait for the newest revision of the resources in this file or directory
     #[arg(short = 'f', long)]
     pub(crate) file: Option<String>,
+    /// read subdirectories too
+    #[arg(short = 'R', long, requires = "file")]
+    pub(crate) recursive: bool,
     /// let changes of mTLS and protocols in the mesh continue without offline proxies and zones, whose calls may then fail
     #[arg(long, conflicts_with = "revision")]
     pub(crate) skip_unreachable: bool,

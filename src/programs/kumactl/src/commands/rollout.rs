@@ -24,6 +24,7 @@ use self::text::Rollout;
 use super::unfinished::NotEverywhere;
 use crate::cli::{Format, RolloutCommand, RolloutName};
 use crate::client::{ApiError, Client, Json};
+use crate::output::faults::first_lines;
 use crate::output::format_body;
 use crate::pages::{self, List};
 use crate::resources::{item_path, list_path};
@@ -152,12 +153,14 @@ pub(super) async fn follow_changes_of(
     for key in named.chain(changing.map(Rollout::key)).filter(|key| followed.insert(key.clone())) {
         follow(&key, timeout, Format::Table, client).await?;
     }
+    let mut differing = Vec::new();
     for (key, stored) in stored_specs::list_different(expected, client).await? {
         let newest = all.iter().find(|rollout| rollout.changes(key));
         newest.filter(|it| it.status.phase.has_ended()).map_or(Ok(()), to_result)?;
-        let differs = format!("{key} is stored with another spec than in the file: see `kumactl diff`");
-        ensure!(stored.is_none(), NotEverywhere::Refused(differs));
+        differing
+            .extend(stored.map(|_| format!("{key} is stored with another spec than in the file: see `kumactl diff`")));
     }
+    ensure!(differing.is_empty(), NotEverywhere::Refused(first_lines(differing.into_iter())));
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::rollout;
 use super::unfinished::NotEverywhere;
-use crate::cli::WaitFlags;
+use crate::cli::{Subdirectories, WaitFlags};
 use crate::client::{Client, query_string};
 use crate::output::faults::{first_lines, format_faults, format_origins, format_unreachable, in_zone};
 use crate::{manifests, names, resources};
@@ -38,7 +38,8 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
     let (keys, expected) = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
         (Some(revision), ..) => return for_revision(revision, flags.timeout, client).await,
         (None, Some(file), _) => {
-            let versions = manifests::locate_stored(file, client).await?;
+            let subdirectories = if flags.recursive { Subdirectories::Read } else { Subdirectories::Warn };
+            let versions = manifests::locate_stored(file, subdirectories, client).await?;
             (versions.iter().map(|(key, _)| key.clone()).collect(), versions)
         }
         (None, None, Some((kind, name))) => {

@@ -10,8 +10,12 @@ use crate::client::{Client, READS_MAX};
 use crate::resources::item_path;
 
 /// The stored keys of the resources in a file, with their specs in it. An object is stored as `NAME.NAMESPACE` on Kubernetes, and as `NAME` elsewhere.
-pub(crate) async fn locate_stored(file: &str, client: &Client) -> Result<Vec<(Key, Spec)>> {
-    let manifests = parse_all(&read_tree(file, Subdirectories::Warn).await?, &[].into())?;
+pub(crate) async fn locate_stored(
+    file: &str,
+    subdirectories: Subdirectories,
+    client: &Client,
+) -> Result<Vec<(Key, Spec)>> {
+    let manifests = parse_all(&read_tree(file, subdirectories).await?, &[].into())?;
     let reads = Vec::from_iter(manifests.into_iter().map(|manifest| locate(manifest, client)));
     stream::iter(reads).buffered(READS_MAX).try_collect().await
 }

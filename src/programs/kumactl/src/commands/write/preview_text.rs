@@ -15,12 +15,12 @@ const NAMES_MAX: usize = 3;
 const CALL_NAMES_MAX: usize = 20;
 /// The same for the items of a list.
 const ITEMS_MAX: usize = 20;
-/// The same for the broken calls that a write warns of.
+/// The same for the broken calls that a write warns of, and for unchanged resources with warnings.
 const WARNINGS_MAX: usize = 5;
 
 /// The whole preview, in paragraphs.
 pub(super) fn describe(PreviewReport { resources, derived, effects, unknown, .. }: &PreviewReport) -> String {
-    let mut lines: Vec<_> = resources.iter().flat_map(|it| write_lines(it, "")).collect();
+    let mut lines = list_writes(resources);
     lines.extend(each(derived, |it| write_lines(it, " by the control plane")));
     let mut paragraphs = vec![lines.join("\n")];
     paragraphs.extend(effects.meshes.iter().map(format_mesh));
@@ -35,6 +35,20 @@ pub(super) fn describe(PreviewReport { resources, derived, effects, unknown, .. 
         paragraphs.push(titled("This preview is partial. It does not cover:".to_owned(), missing).join("\n"));
     }
     paragraphs.join("\n\n")
+}
+
+/// Many unchanged resources are counted, so that they do not hide the changes. Some of those with warnings are still listed.
+fn list_writes(resources: &[WriteOutcome]) -> Vec<String> {
+    let (unchanged, others): (Vec<_>, Vec<_>) = resources.iter().partition(|it| it.action == WriteAction::Unchanged);
+    if unchanged.len() <= ITEMS_MAX {
+        return resources.iter().flat_map(|it| write_lines(it, "")).collect();
+    }
+    let warned = Vec::from_iter(unchanged.iter().filter(|it| !it.warnings.is_empty()));
+    let mut lines = Vec::from_iter(warned.iter().take(WARNINGS_MAX).flat_map(|it| write_lines(it, "")));
+    let hint = format!("; {} of them have warnings, which `-o json` lists", warned.len());
+    lines.push(format!("{} resources are unchanged{}", unchanged.len(), if warned.is_empty() { "" } else { &hint }));
+    lines.extend(others.into_iter().flat_map(|it| write_lines(it, "")));
+    lines
 }
 
 fn write_lines(outcome: &WriteOutcome, by: &str) -> Vec<String> {
