@@ -265,7 +265,9 @@ impl Proxy {
         ]);
         let log = sandbox.dir().join(format!("{name}.log"));
         let process = Process::start(name, &sandbox.bin("kuma-dp"), arguments, &variables, log)?;
-        let http = http_client().timeout(ANSWER_LIMIT).build().context("could not make an HTTP client")?;
+        // Envoy closes the idle connections of a replaced listener after the short drain time, which a request could coincide with.
+        let http = http_client().timeout(ANSWER_LIMIT).pool_max_idle_per_host(0).build();
+        let http = http.context("could not make an HTTP client")?;
         let admin_socket = work_dir.join("kuma-envoy-admin.sock");
         Ok(Self { process, name: name.to_owned(), ports, admin_socket, http })
     }
