@@ -76,6 +76,12 @@ async fn read_advice(control_plane: &ControlPlaneProcess, calls: &str, change: &
         .context("no command")
 }
 
+/// A finding can come before its rollback, whose trial needs the reports of both ends of the calls, and has a time limit.
+async fn until_rollback(control_plane: &ControlPlaneProcess, calls: &str, change: &str) -> Result<String> {
+    let read = async || read_advice(control_plane, calls, change).await;
+    poll("the advice of a rollback", SOON, read, |command| command.starts_with("kumactl rollback ")).await
+}
+
 async fn follow(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, command: &str) -> Result<()> {
     let arguments = command.strip_prefix("kumactl rollback ").with_context(|| format!("no rollback: {command}"))?;
     let kumactl = Kumactl::for_control_plane(sandbox, control_plane).await?;
@@ -98,7 +104,7 @@ async fn a_lost_permission_is_restored_by_the_advice() -> Result<()> {
     let drill = Drill::start(&["web", "batch"], "/").await?;
     drill.control_plane.apply(&permit(&["web", "bacth"])).await?;
     drill.expect_statuses([200, 403]).await?;
-    let command = read_advice(&drill.control_plane, "from batch to shop", "shop was updated").await?;
+    let command = until_rollback(&drill.control_plane, "from batch to shop", "shop was updated").await?;
     follow(&drill.sandbox, &drill.control_plane, &command).await?;
     drill.expect_statuses([200, 200]).await
 }
@@ -117,7 +123,7 @@ async fn a_short_timeout_is_taken_back_by_the_advice() -> Result<()> {
     let drill = Drill::start(&["web"], "/slow").await?;
     let to = json!([{"targetRef": crate::services::service("shop"), "default": {"http": {"requestTimeout": "100ms"}}}]);
     drill.control_plane.apply(&resource("MeshTimeout", "short", json!({"to": to}))).await?;
-    let command = read_advice(&drill.control_plane, "from web to shop", "short was created").await?;
+    let command = until_rollback(&drill.control_plane, "from web to shop", "short was created").await?;
     assert_eq!(drill.proxies[0].call("/slow").await?.0, 504);
     follow(&drill.sandbox, &drill.control_plane, &command).await?;
     poll("slow calls", SOON, async || drill.proxies[0].call("/slow").await, |(status, _)| *status == 200).await?;
