@@ -162,8 +162,11 @@ async fn wait_and_diff_name_the_one_policy_of_a_file_that_is_stored_with_another
     // Few policies are read one by one, and many as a list.
     for count in [2, 30] {
         kumactl.ok(WAIT, &format_file(count, 7)).await?;
-        let (code, _, told) = kumactl.run(WAIT, &format_file(count, 8)).await?;
-        ensure!(code == Some(2) && told.contains("slow-0 is stored with another spec"), "{count}: {code:?} {told}");
+        let defined_twice = format!("{}\n---\n{}", format_file(1, 8), format_file(count, 7));
+        for file in [format_file(count, 8), defined_twice] {
+            let (code, _, told) = kumactl.run(WAIT, &file).await?;
+            ensure!(code == Some(2) && told.contains("slow-0 is stored with another spec"), "{count}: {code:?} {told}");
+        }
     }
     let (_, shown, _) = kumactl.run(&["diff", "-f", "-"], &format_file(30, 8)).await?;
     ensure!(shown.starts_with("29 resources are unchanged\nMeshTimeout default/slow-0 would be updated"), "{shown}");

@@ -25,22 +25,22 @@ pub(super) async fn list_different<'a>(
     expected: &'a [(Key, Spec)],
     client: &Client,
 ) -> Result<Vec<(&'a Key, Option<Spec>)>> {
-    let mut collections = BTreeMap::<_, BTreeMap<_, _>>::new();
+    let mut collections = BTreeMap::<_, Vec<_>>::new();
     for (key, spec) in expected.iter().filter(|(key, _)| key.kind.is_policy) {
-        collections.entry((key.kind, &*key.mesh)).or_default().insert(&*key.name, (key, spec));
+        collections.entry((key.kind, &*key.mesh)).or_default().push((key, spec));
     }
     for ((kind, mesh), unconfirmed) in collections.iter_mut().filter(|(_, policies)| policies.len() > READS_MAX) {
         // One list replaces several round trips. A role can allow some names only. The single reads below report other errors.
         let Ok(listed) = pages::all(client, &list_path(*kind, mesh)).await else { continue };
-        for StoredPolicy { name, spec } in listed.decode::<List<StoredPolicy>>()?.items {
-            let Some((_, written)) = unconfirmed.get(&*name) else { continue };
-            if is_stored_as(written, &kind.codec.admit(spec)?) {
-                unconfirmed.remove(&*name);
-            }
-        }
+        let policies = listed.decode::<List<StoredPolicy>>()?.items;
+        let mut specs = BTreeMap::from_iter(policies.into_iter().map(|policy| (policy.name, policy.spec)));
+        unconfirmed.retain(|(key, written)| {
+            let stored = specs.remove(&*key.name).and_then(|spec| kind.codec.admit(spec).ok());
+            !stored.is_some_and(|stored| is_stored_as(written, &stored))
+        });
     }
-    let unconfirmed = Vec::from_iter(collections.into_values().flat_map(BTreeMap::into_values));
-    let reads = Vec::from_iter(unconfirmed.into_iter().map(|(key, spec)| find_difference(key, spec, client)));
+    let reads =
+        Vec::from_iter(collections.into_values().flatten().map(|(key, spec)| find_difference(key, spec, client)));
     let found: Vec<_> = stream::iter(reads).buffered(READS_MAX).try_collect().await?;
     Ok(found.into_iter().flatten().collect())
 }
