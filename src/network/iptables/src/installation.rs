@@ -20,6 +20,8 @@ pub struct MachineRules {
     pub v4: String,
     /// The rules for IPv6, unless only IPv4 is redirected.
     pub v6: Option<String>,
+    /// Whether rules for IPv6 have been installed before. A failure then does not mean that the kernel lacks support for them.
+    pub has_redirected_ipv6: bool,
 }
 
 impl MachineRules {
@@ -72,14 +74,16 @@ impl MachineRules {
         {
             warn("resolv.conf has no name server that can be redirected, so the names of the mesh do not resolve");
         }
-        Ok(Self { v4: of_family(Family::V4)?, v6: is_dualstack.then(|| of_family(Family::V6)).transpose()? })
+        let v6 = is_dualstack.then(|| of_family(Family::V6)).transpose()?;
+        Ok(Self { v4: of_family(Family::V4)?, v6, has_redirected_ipv6: false })
     }
 
     /// Replaces our former rules with these, and returns their number. Many kernels have no IPv6: on those only IPv4 is
     /// redirected.
     ///
     /// # Errors
-    /// If iptables fails, also after retries. For IPv6 that is only a warning, unless the machine has a routed address.
+    /// If iptables fails, also after retries. For IPv6 that is only a warning, unless it has worked before, or the machine
+    /// has a routed address.
     pub fn apply(
         &self,
         (v4, v6): &ProgramsOfFamilies,
@@ -97,7 +101,7 @@ impl MachineRules {
         };
         let programs = v6.as_ref().ok_or(ProgramsError::Missing);
         if let Err(error) = programs.and_then(|programs| apply(programs, rules, config, warn)) {
-            if has_routed_ipv6() {
+            if self.has_redirected_ipv6 || has_routed_ipv6() {
                 return Err(ProgramsError::OpenIpv6(Box::new(error)));
             }
             warn(&format!("IPv6 traffic is not redirected: {error}"));

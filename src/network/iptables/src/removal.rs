@@ -88,6 +88,8 @@ pub struct KernelRules {
     pub own: Vec<String>,
     /// The IPv4 rules and chains of other programs, in the same format.
     pub others: String,
+    /// Whether some of our rules are for IPv6.
+    pub has_own_ipv6: bool,
 }
 
 impl KernelRules {
@@ -99,7 +101,7 @@ impl KernelRules {
         let of_v4 = v4.rules()?;
         let of_v6 = v6.as_ref().and_then(|v6| v6.rules().ok()).unwrap_or_default();
         let own = of_v4.lines().chain(of_v6.lines()).filter(|line| line.starts_with("-A ") && is_own(line));
-        Ok(Self { own: own.map(str::to_owned).collect(), others: without_own(&of_v4)? })
+        Ok(Self { own: own.map(str::to_owned).collect(), others: without_own(&of_v4)?, has_own_ipv6: is_own(&of_v6) })
     }
 }
 

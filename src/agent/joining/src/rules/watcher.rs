@@ -131,6 +131,10 @@ struct Watcher<'a> {
     kernel: Option<KernelRules>,
     /// The inputs of the last installation, and our rules as the kernel had them afterwards.
     installed: Option<(RuleInputs, Vec<String>)>,
+    /// Whether another program has changed these rules. An installation that reports a failure may still have restored them.
+    is_damaged: bool,
+    /// See [`iptables::MachineRules::has_redirected_ipv6`].
+    has_redirected_ipv6: bool,
     guard: RuleGuard,
     /// When the kernel has last refused the guard.
     guard_refused_at: Option<Instant>,
@@ -161,6 +165,8 @@ impl<'a> Watcher<'a> {
             is_proxy_gone: false,
             kernel: None,
             installed: None,
+            is_damaged: false,
+            has_redirected_ipv6: false,
             guard: RuleGuard::default(),
             guard_refused_at: None,
             instances: InstanceRedirection::default(),
@@ -224,8 +230,9 @@ impl<'a> Watcher<'a> {
             // A port that joins the mesh stays open until Envoy can take it over.
             declared.ports.retain(|port| installed.contains(port));
         }
-        let is_damaged = self.installed.as_ref().is_some_and(|(_, rules)| *rules != kernel.own);
-        let is_current = !is_damaged && self.installed.as_ref().is_some_and(|(installed, _)| *installed == inputs);
+        self.is_damaged |= self.installed.as_ref().is_some_and(|(_, rules)| *rules != kernel.own);
+        self.has_redirected_ipv6 |= kernel.has_own_ipv6;
+        let is_current = !self.is_damaged && self.installed.as_ref().is_some_and(|(installed, _)| *installed == inputs);
         let guarded = inputs.select_guarded(&self.wishes);
         let calls = self.wishes.describe_calls(self.proxy, self.user, self.outbound_port);
         let tables = (guarded, calls);
@@ -238,7 +245,7 @@ impl<'a> Watcher<'a> {
         self.update_guard(&tables);
         self.tables = redirected.is_ok().then_some(tables);
         self.kernel = Some(applied?);
-        if is_damaged {
+        if std::mem::take(&mut self.is_damaged) {
             tracing::warn!("another program has changed or deleted the iptables rules of the proxy; they are restored");
             self.status.repairs += 1;
             self.status.last_repair = Some(SystemTime::from(clock::now()));
@@ -298,7 +305,8 @@ impl<'a> Watcher<'a> {
 
     /// Installs the rules, and returns what the kernel has then.
     fn apply(&mut self, inputs: RuleInputs) -> Result<KernelRules> {
-        let (rules, mut settings) = inputs.build_rules(self.proxy, &self.user.uid.to_string())?;
+        let (mut rules, mut settings) = inputs.build_rules(self.proxy, &self.user.uid.to_string())?;
+        rules.has_redirected_ipv6 = self.has_redirected_ipv6;
         if self.status.watcher.is_some() {
             // The next check comes sooner than a retry.
             settings.retry.max_retries = 0;

@@ -115,6 +115,28 @@ fn a_firewall_keeps_its_effect_and_its_reload_is_repaired() {
 }
 
 #[test]
+fn a_repair_that_fails_once_for_ipv6_is_completed_and_reported() {
+    let Some(fleet) = create_fleet("") else { return };
+    let cp = standalone(&fleet);
+    let vm = fleet.machine("vm");
+    vm.serve("0.0.0.0:8081");
+    share_programs(&vm);
+    // It fails once if the file `fault` exists, after running the command in that file.
+    vm.sh(r#"printf '%s\n' '#!/bin/sh' "[ -e $PWD/fault ] || exec /usr/sbin/ip6tables-nft-restore \"\$@\"" \
+        "sh $PWD/fault; rm $PWD/fault; exit 1" >bin/ip6tables-nft-restore; chmod +x bin/ip6tables-nft-restore"#);
+    join(&vm, &token(&cp, "--workload web"), &format!("{TRANSPARENT} --service-port 8081/http"));
+    let list_rules = || vm.sh("(iptables-save; ip6tables-save) | grep ^-A | sort");
+    let installed = list_rules();
+
+    for (repairs, fault) in [(1, "true"), (2, "/usr/sbin/ip6tables-nft-restore --noflush")] {
+        run_without_rules(&vm, || vm.write("fault", fault));
+        until("the repair is reported", || vm.log("dp").matches("they are restored").count() == repairs);
+        assert_eq!(list_rules(), installed, "{fault}");
+        vm.sh("test ! -e fault");
+    }
+}
+
+#[test]
 fn an_instance_is_not_ready_while_its_rules_cannot_be_repaired() {
     let Some(fleet) = create_fleet("") else { return };
     let cp = standalone(&fleet);
