@@ -16,8 +16,6 @@ use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
 
-const TITLE: &str = "Could not retrieve propagation";
-
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
     let of_one = routes
@@ -93,7 +91,7 @@ async fn find_last_changes(call: &Call, resources: &[NamedResource]) -> Result<A
     let state = state.map_err(|error| Problem::from_read(&error))?;
     let ignored = store.ignored();
     if let Some(key) = keys.iter().find(|key| state.get(key).is_none() && ignored.iter().all(|it| it.key != **key)) {
-        return Err(Problem::not_found_because(TITLE, format!("{key} does not exist")));
+        return Err(Problem::not_found_because("Not found", format!("{key} does not exist: apply it first")));
     }
     Ok(Awaited::last_changes(&state, keys))
 }

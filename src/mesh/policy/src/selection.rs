@@ -8,6 +8,7 @@ pub mod protection;
 mod selector;
 
 pub use by_inbound::ByInbound;
+pub(crate) use selector::Selector;
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +20,6 @@ use model::{Labels, Resource};
 use serde::Deserialize;
 
 use self::index::{LabelHash, label_hash};
-use self::selector::Selector;
 use crate::policy::{Policy, PolicyOrigin, PolicyRole};
 use crate::policy_spec::PolicySpecError;
 use model::kri::display_name;
@@ -162,11 +162,6 @@ pub fn select(policy: &Policy, subject: &ProxySubject) -> Selection {
 /// Whether `policy` would select the dataplane if it had no `sectionName`.
 pub fn matches_labels(policy: &Policy, subject: &ProxySubject) -> bool {
     Selector::new(policy).matches_labels(subject)
-}
-
-/// Whether the `rules` of a policy apply to the inbounds of a dataplane that it selects.
-pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
-    Selector::new(policy).applies_rules(subject)
 }
 
 /// Labels that every dataplane has which the policy selects.

@@ -10,7 +10,7 @@ use crate::outbound::merged::SharedMerges;
 use crate::outbound::targets::targets_of;
 use crate::policy::{InvalidPolicy, Policy};
 use crate::selection::index::{PolicyIndex, PolicyRun};
-use crate::selection::{InboundKey, ProxySubject, Selection, rules_apply, select};
+use crate::selection::{InboundKey, ProxySubject, Selection, Selector};
 
 /// Whether to include policies that are only evaluated (label `kuma.io/effect: shadow`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,12 +134,13 @@ impl PolicySet {
             if policy.shadow && shadow == Shadow::Excluded {
                 continue;
             }
-            let selection = select(policy, subject);
+            let selector = Selector::new(policy);
+            let selection = selector.select(subject);
             if selection == Selection::None {
                 continue;
             }
             matched.policies.push(run);
-            if !rules_apply(policy, subject) {
+            if !selector.applies_rules(subject) {
                 continue;
             }
             for (key, _) in subject.inbounds().filter(|(_, section)| selection.covers(section)) {

@@ -3,7 +3,6 @@
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, registry};
 use policy::Shadow;
 use serde_json::Value;
@@ -74,8 +73,7 @@ pub fn generate_config(
 pub(crate) fn read_metadata(state: &State, key: &Key) -> Result<Arc<ProxyMetadata>, ProxyConfigError> {
     let insight =
         state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() }).ok_or(ProxyConfigError::NoInsight)?;
-    let reported = insight.spec::<DataplaneInsight>().and_then(|insight| Some(insight.metadata.as_ref()?.parse()));
-    let metadata = ProxyMetadata::parse(&reported.map_or(Value::Null, Value::Object));
+    let metadata = ProxyMetadata::read_insight(insight);
     metadata.map(Arc::new).map_err(|error| ProxyConfigError::Failed(error.to_string()))
 }
 

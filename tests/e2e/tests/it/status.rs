@@ -119,6 +119,13 @@ async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
     let revision = control_plane.write(&timeout(json!({"kind": "Mesh"}))).await?;
     expect(&kumactl, &["wait", "--revision", &revision], &Value::Null, 0, "(1); these are offline:\n  default/down-1")
         .await?;
+    // No connected proxy has an outbound for this service, although it is in their scopes.
+    control_plane.apply(&service("unused")).await?;
+    let target = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "unused"}});
+    let to_unused =
+        resource("MeshTimeout", "unused", json!({"to": [{"targetRef": target, "default": {"idleTimeout": "7s"}}]}));
+    control_plane.apply(&to_unused).await?;
+    expect(&kumactl, &["wait", "-f", "-", "--timeout=2s"], &to_unused, 3, "are offline:\n  default/down-1").await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "default/down-1").await
 }
 

@@ -17,7 +17,7 @@ use model::registry::{DATAPLANE, KINDS, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TRAF
 use model::{Kind, Resource, Violations};
 
 use super::gateway_routes::attach_routes;
-use super::{ProxySubject, matches_labels, rules_apply, select};
+use super::{ProxySubject, Selector, matches_labels};
 use crate::policy::Policy;
 
 /// The kinds of the resources that have ports.
@@ -40,7 +40,8 @@ pub fn is_protecting(policy: &Policy) -> bool {
 
 /// Whether the `rules` of a policy are meant for the inbound or listener with this section name.
 pub fn selects_section(policy: &Policy, subject: &ProxySubject, section: &str) -> bool {
-    select(policy, subject).covers(section) && rules_apply(policy, subject)
+    let selector = Selector::new(policy);
+    selector.select(subject).covers(section) && selector.applies_rules(subject)
 }
 
 /// Whether the author of a policy for requests accepts that it leaves TCP ports open.

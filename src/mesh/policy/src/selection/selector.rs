@@ -11,7 +11,7 @@ use crate::target_ref::includes;
 
 /// Selection reads nothing else of a policy, so policies with equal selectors select the same.
 #[derive(PartialEq)]
-pub(super) struct Selector<'a> {
+pub(crate) struct Selector<'a> {
     target: &'a TargetRef,
     /// The zone of the dataplanes; `None` for all zones.
     zone: Option<&'a str>,
@@ -29,7 +29,7 @@ impl<'a> Selector<'a> {
     /// A producer decides about calls to its service in all zones and namespaces, and else only about its own namespace. (In Kuma its
     /// `rules` apply to all dataplanes.) Other policies from a zone stay in that zone, and in their namespace unless they are the
     /// operator's.
-    pub(super) fn new(policy: &'a Policy) -> Self {
+    pub(crate) fn new(policy: &'a Policy) -> Self {
         let is_producer = policy.role == PolicyRole::Producer;
         let is_for_all_clients = is_producer && !policy.is_confined;
         // A producer's policy from another zone has the origin of the global control plane that passed it on.
@@ -46,7 +46,7 @@ impl<'a> Selector<'a> {
         }
     }
 
-    pub(super) fn select(&self, subject: &ProxySubject) -> Selection {
+    pub(crate) fn select(&self, subject: &ProxySubject) -> Selection {
         if !self.matches_labels(subject) {
             return Selection::None;
         }
@@ -75,7 +75,7 @@ impl<'a> Selector<'a> {
     }
 
     /// Whether the `rules` apply to the inbounds of a dataplane that is selected.
-    pub(super) fn applies_rules(&self, subject: &ProxySubject) -> bool {
+    pub(crate) fn applies_rules(&self, subject: &ProxySubject) -> bool {
         let applies_at_gateways = || match self.at_gateway {
             GatewayRules::Never => false,
             GatewayRules::IfSelected => self.target.labels.as_ref().is_some_and(|labels| !labels.is_empty()),

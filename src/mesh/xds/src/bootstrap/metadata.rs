@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::kinds::dataplane_insight;
+use model::Resource;
+use model::kinds::dataplane_insight::{self, DataplaneInsight};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -226,6 +227,15 @@ impl ProxyMetadata {
         };
         parsed.move_dependencies();
         Ok(parsed)
+    }
+
+    /// The metadata that is stored in a DataplaneInsight.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub fn read_insight(insight: &Resource) -> Result<Self, MetadataError> {
+        let reported = insight.spec::<DataplaneInsight>().and_then(|insight| Some(insight.metadata.as_ref()?.parse()));
+        Self::parse(&reported.map_or(Value::Null, Value::Object))
     }
 
     /// Whether the proxy supports a feature.

@@ -29,3 +29,4 @@ pub(crate) use context::redirection_of;
 pub use generate::generate;
 pub use inputs::{IdentitySource, ListenerForm, ProxyInputs, WorkloadIdentity};
 pub use proxy_cache::ProxyCache;
+pub use reachable_destinations::may_call;

@@ -39,7 +39,8 @@ pub(super) enum Extent {
 }
 
 impl ProxyCache {
-    /// Whether a change of this kind leaves the own parts of proxies alone. A Dataplane changes those of its own proxy.
+    /// Whether a change of this kind leaves the own parts of proxies alone. A Dataplane changes those of its own proxy. The parts
+    /// that a policy edits do not tell: a MeshTLS also changes secrets.
     pub fn keeps_own_parts(kind: Kind) -> bool {
         kind.is_destination || [DATAPLANE, MESH_RETRY, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION].contains(&kind)
     }

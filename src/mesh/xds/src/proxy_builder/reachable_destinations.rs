@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use model::labels::NAMESPACE;
-use model::{Fault, FaultReason};
+use model::labels::{GATEWAY, NAMESPACE};
+use model::{Fault, FaultReason, Kri};
 use policy::Shadow;
 use policy::backend::Unresolved;
 
+use super::redirection_of;
+use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::outbound::OutboundListener;
 use crate::view::{DataplaneEntry, MeshView, Outbounds, reachable_backends};
 
@@ -26,6 +28,24 @@ pub(super) fn outbounds(view: &MeshView, entry: &DataplaneEntry, shadow: Shadow,
         return Outbounds::new(Vec::new(), Vec::new(), vec![warning]);
     }
     view.scoped_outbounds(entry, shadow)
+}
+
+/// Whether a proxy with these ports in its scope can have an outbound for one of them. Unless it uses virtual addresses, its Dataplane
+/// has to list it. `read_metadata` returns `None` if the proxy has never connected.
+pub fn may_call(
+    view: &MeshView,
+    entry: &DataplaneEntry,
+    ports: &BTreeSet<Kri>,
+    read_metadata: impl FnOnce() -> Option<ProxyMetadata>,
+) -> bool {
+    let uses_vips = |metadata: ProxyMetadata| {
+        redirection_of(&entry.spec, &metadata).enabled(entry.spec.address()) || metadata.has(Feature::BindOutbounds)
+    };
+    view.is_declared_transparent(entry)
+        || entry.spec.is_zone_proxy()
+        || entry.labels.contains_key(GATEWAY)
+        || named_outbounds(view, entry).list.iter().any(|outbound| ports.contains(&outbound.destination))
+        || read_metadata().is_none_or(uses_vips)
 }
 
 /// The outbounds that a Dataplane lists itself. One whose destination is not there is left out.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
+use model::kinds::target_ref::TargetRef;
 use model::labels::GATEWAY;
 use model::registry::{MESH_DRAIN, MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_PROXY_PATCH, MESH_SCOPE};
 use model::{Key, Kind, Kri};
@@ -43,6 +44,12 @@ fn kinds_beyond_callers() -> impl Iterator<Item = Kind> {
     let is_beyond =
         |(part, reads): &(Part, &[Reads])| *part != Part::Outbound && reads.contains(&Reads::DestinationRules);
     POLICIES.iter().filter(move |plugin| plugin.edits.iter().any(is_beyond)).map(|plugin| plugin.kind)
+}
+
+/// The services that an item of `to` refers to; `None` if it refers to the mesh or to routes.
+fn list_services(view: &MeshView, policy: &Policy, target: &TargetRef) -> Option<impl Iterator<Item = Kri> + use<>> {
+    service_kind(&target.kind)?;
+    Some(targets_of(policy, target, view.policies.destinations())?.into_iter().map(|it| it.kri.clone()))
 }
 
 /// The calls that a change of a policy applies to.
@@ -85,9 +92,8 @@ impl PolicyReach {
             });
             for item in spec.to.iter().filter(|item| is_reordered || other.is_none_or(|other| !other.to.contains(item)))
             {
-                let found = targets_of(policy, &item.target_ref, view.policies.destinations());
-                match found.filter(|_| service_kind(&item.target_ref.kind).is_some()) {
-                    Some(found) => reach.services.extend(found.iter().map(|it| it.kri.with_section("").to_string())),
+                match list_services(view, policy, &item.target_ref) {
+                    Some(found) => reach.services.extend(found.map(|kri| kri.with_section("").to_string())),
                     None => reach.outbound = true,
                 }
             }
@@ -117,6 +123,12 @@ impl MeshView {
             found.extend(search.destinations_of(policy)?);
         }
         Some(found)
+    }
+
+    /// The ports whose outbounds these resources can change; `None` if they can change anything else of a sidecar.
+    pub fn find_policy_ports(&self, keys: &[&Key]) -> Option<BTreeSet<Kri>> {
+        let destinations = self.find_policy_destinations(keys).filter(|_| keys.iter().all(|it| it.kind.is_policy))?;
+        self.find_ports_leading_to(&destinations).filter(|_| self.receivers.list_senders(&destinations).is_empty())
     }
 
     /// The proxies whose calls would suffer if they kept the `previous` view for some seconds. Only Dataplanes may differ.
@@ -249,9 +261,7 @@ impl Search<'_> {
         }
         let mut found = BTreeSet::new();
         for item in &spec.to {
-            service_kind(&item.target_ref.kind)?;
-            let targets = targets_of(policy, &item.target_ref, self.view.policies.destinations())?;
-            found.extend(targets.iter().map(|target| target.kri.clone()));
+            found.extend(list_services(self.view, policy, &item.target_ref)?);
         }
         Some(found)
     }

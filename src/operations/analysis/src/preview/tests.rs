@@ -304,12 +304,16 @@ fn small_changes() -> [Value; 4] {
 fn small_changes_have_the_effects_that_a_comparison_of_everything_finds() {
     let routed = vec![split(&[("api", 1), ("canary", 1)]), permit("canary", &["web"])];
     let by_instance = vec![identity(json!({"kuma.io/display-name": "api-2"}))];
+    let to_all = |kind, conf| named(kind, "t", json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]}));
     let others = [
         deleted(proxy("canary", 3)),
         with(proxy("web", 1), "spec.networking.address", json!("10.0.1.1")),
         with(proxy("other", 1), "name", json!("web-1")),
         permit("api", &["canary"]),
         permit("canary", &["api"]),
+        inbound("MeshTimeout", "t", json!({"http": {"requestTimeout": "7s"}})),
+        to_all("MeshTimeout", json!({"connectionTimeout": "7s"})),
+        to_all("MeshRetry", json!({"tcp": {"maxConnectAttempt": 7}})),
     ];
     for stored in [vec![], routed, by_instance, vec![zone_proxy("ZoneIngress")]] {
         for written in small_changes().into_iter().chain(others.clone()) {

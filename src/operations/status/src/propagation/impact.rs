@@ -6,7 +6,9 @@ use std::time::Duration;
 use api_types::{Impact, NamedResource, ProxyName, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::transition::LostProxies;
-use model::{Change, FaultReason, Key, Timestamp, registry};
+use model::{Change, FaultReason, Key, Kri, Timestamp, registry};
+use xds::bootstrap::ProxyMetadata;
+use xds::view::DataplaneEntry;
 use xds::{MeshView, Touched};
 
 use super::outages;
@@ -36,16 +38,19 @@ pub(super) fn measure(
     let mut denies_calls = false;
     for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
         let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
+        let mut ports = None;
         if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
             let before;
             (before, touched) = view.fold(&undo);
+            ports = find_changed_ports([&before, &view], &undo);
             denies_calls = denies_calls || has_denied_calls(&state, &view, &undo);
             if !list.items.is_empty() {
                 caused.extend(new_errors(&before, &view));
             }
         }
-        let names = view.dataplanes().map(|entry| entry.name()).filter(|name| touched.contains(name));
-        affected.extend(names.map(|name| ProxyName::new(view.mesh(), name)));
+        let mut entries = view.list_touched(&touched);
+        entries.retain(|entry| ports.as_ref().is_none_or(|ports| may_call(&state, &view, entry, ports)));
+        affected.extend(entries.into_iter().map(|entry| ProxyName::new(view.mesh(), entry.name())));
     }
     list.retain(|item| {
         let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
@@ -74,6 +79,18 @@ pub(super) fn measure(
         denies_calls,
         unfiltered: keys.is_empty(),
     }
+}
+
+/// The ports whose outbounds differ between two views; `None` if more may differ.
+fn find_changed_ports(views: [&MeshView; 2], changes: &[Change]) -> Option<BTreeSet<Kri>> {
+    let keys = Vec::from_iter(changes.iter().map(|it| &it.key).filter(|key| MeshView::holds(views[0].mesh(), key)));
+    let [before, after] = views.map(|view| view.find_policy_ports(&keys));
+    Some(&before? | &after?)
+}
+
+fn may_call(state: &store::State, view: &MeshView, entry: &DataplaneEntry, ports: &BTreeSet<Kri>) -> bool {
+    let insight = || state.get(&Key::new(registry::DATAPLANE_INSIGHT, view.mesh(), entry.name()));
+    xds::proxy_builder::may_call(view, entry, ports, || ProxyMetadata::read_insight(insight()?).ok())
 }
 
 /// The faults of some proxies, and which of them are not connected to this replica.
