@@ -266,7 +266,9 @@ mod tests {
         client.read_exact(&mut [0; 5]).unwrap();
         client.write_all(b"bye").unwrap();
         server.read_exact(&mut [0; 3]).unwrap();
-        let transfer = list_transfers().unwrap().iter().find(|entry| entry.peer == address).unwrap().transfer.unwrap();
+        // The kernel gives the same port to clients of different servers.
+        let is_server = |entry: &SocketEntry| (entry.local, entry.peer) == (server.local_addr().unwrap(), address);
+        let transfer = list_transfers().unwrap().into_iter().find(is_server).unwrap().transfer.unwrap();
         assert_eq!((transfer.sent_bytes, transfer.received_bytes), (5, 3));
         assert!(transfer.last_received_ms <= transfer.last_sent_ms, "{transfer:?}");
     }
