@@ -112,7 +112,7 @@ where
     };
     match admitted {
         Ok(mut admitted) => {
-            shared.admission_rate.record();
+            shared.admission_rate.admissions.record();
             admitted.slot.id.record_in_span();
             admitted.slot.connection = connection;
             admitted.slot.departure.peer = Some(client.peer());

@@ -345,6 +345,7 @@ impl Actor for MeshActor {
 
 impl StreamHandler<StoreEvents> for MeshActor {
     fn handle(&mut self, StoreEvents(events): StoreEvents, ctx: &mut Self::Context) {
+        (0..starts::count_starts(&self.mesh, &events)).for_each(|_| self.admission_rate.starts.record());
         let due = self.start_batches.filter(events, self.read_load());
         self.receive(due, ctx);
         self.schedule_flush(ctx);

@@ -5,7 +5,7 @@
 //! recently, and otherwise together with the following ones. The more callers and instances a service has, the longer the first
 //! addition waits too. Any other change is sent at once, with the pending additions.
 //!
-//! While the replica is busy with admitting proxies, callers wait longer, and the changes are applied to the view in batches.
+//! While the replica is busy with starting proxies, callers wait longer, and the changes are applied to the view in batches.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,14 @@ const IMMEDIATE_ENDPOINTS_MAX: usize = 12_000;
 /// Beyond that number, the delay for each further endpoint.
 const DELAY_PER_ENDPOINT: Duration = Duration::from_micros(250);
 
-/// Whether this replica is admitting many proxies.
+/// The number of proxies of a mesh that begin to serve with these events.
+pub(super) fn count_starts(mesh: &str, events: &[Event]) -> usize {
+    let batches = events.iter().filter_map(|event| if let Event::Batch(batch) = event { Some(batch) } else { None });
+    let changes = batches.flat_map(|batch| &batch.changes);
+    changes.filter(|change| change.key.kind == DATAPLANE && *change.key.mesh == *mesh && ends_startup(change)).count()
+}
+
+/// Whether many proxies are starting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplicaLoad {
     Normal,
@@ -249,6 +256,14 @@ mod tests {
             let change =
                 Change { key: after.key.clone(), before: view.resource(&after.key).cloned(), after: Some(after) };
             let is_addition = case == "a further instance has started";
+            let batch = ChangeBatch {
+                revision: store::Revision(1),
+                at: Timestamp::UNIX_EPOCH,
+                changes: [change.clone()].into(),
+            };
+            let events = [Event::Batch(Arc::new(batch))];
+            let is_start = change.key.name.ends_with('9');
+            assert_eq!(["default", "other"].map(|mesh| count_starts(mesh, &events)), [is_start.into(), 0], "{case}");
             let usual = fold(&view, std::slice::from_ref(&change), Some(ReplicaLoad::Normal));
             assert_eq!(usual.urgent.contains("caller"), !is_addition, "{case}");
             let ViewUpdate { touched, urgent, .. } = fold(&view, &[change], Some(ReplicaLoad::Busy));
